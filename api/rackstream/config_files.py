@@ -194,8 +194,11 @@ def _parse(
 
 
 def _is_too_deep(structure: str) -> bool:
-    """Return whether the text nests too deeply. `json` can overflow the stack, as Ethereum's
-    libraries raise the recursion limit. `tomllib` needs quadratic memory for a dotted key."""
+    """Whether the text nests too deeply to parse safely.
+
+    `json` can overflow the stack, because Ethereum libraries raise the recursion limit. `tomllib`
+    needs quadratic memory for a long dotted key.
+    """
     depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
     return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
 

@@ -15,7 +15,7 @@ from rackstream.redaction import host_of, redacted
 
 
 def reason_of(error: BaseException) -> str:
-    """A library error without secrets: its type, and the HTTP status or the system's reason.
+    """Describe an exception without secrets: its type, and the HTTP status or the system's reason.
 
     The library's own message is omitted, because it often contains a URL with an access key.
     """
@@ -152,7 +152,7 @@ class NotMeasuredYet(InvalidInput):
 
 
 class TableRefused(InvalidInput):
-    """A table is invalid. `row` is the faulty line, counted from 1 with the header, or None."""
+    """A table file is invalid. `row` is the faulty line, where the header is line 1, or None."""
 
     code = "trace-refused"  # as in 0.1.0, which read only traces
 
@@ -182,8 +182,7 @@ class BadApiKey(NotAuthorised):
 
 
 class SpendLimitReached(NotAuthorised):
-    """The client refused to pay above its limit, and signed no voucher. Amounts are 10⁻⁶
-    dollars."""
+    """The client refused to sign a voucher, because it would exceed its spending limit."""
 
     code = "spend-limit-reached"
 
@@ -286,8 +285,7 @@ class Conflict(RackstreamError):
 
 
 class ProposalRefused(Conflict):
-    """A proposal was not signed. `reason` is a code; `is_passing` means that a retry may
-    succeed."""
+    """A reporter refused to sign a proposal. If `is_passing` is true, a retry may succeed."""
 
     code = "proposal-refused"
 

@@ -74,8 +74,7 @@ def price(usd6: int) -> str:
 
 
 def fine_dollars(usd6: Fraction, decimals: int = 15) -> str:
-    """Format a non-negative Fraction (unit: 10⁻⁶ dollars) as dollars, rounded down to
-    `decimals`."""
+    """Format a non-negative Fraction of 10⁻⁶ dollars as dollars, rounded down to `decimals`."""
     whole, part = divmod(usd6 * 10**decimals // UNIT, 10**decimals)
     return f"${whole:,}.{part:0{decimals}d}"
 

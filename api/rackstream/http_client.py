@@ -49,9 +49,8 @@ class InvalidResponse(ConnectionError):
 
 
 class Response:
-    """A response, from its headers on. Their names are in lower case. Always call `close`, or use
-    it in a `with` statement.
-    """
+    """An HTTP response whose body is read in parts. Header names are in lower case. Always call
+    `close`, or use it in a `with` statement."""
 
     __slots__ = (
         "_connection", "_failure", "_is_complete", "_unread", "_waiter", "headers", "status",
@@ -110,7 +109,7 @@ class Response:
 
 
 class _Connection(asyncio.Protocol):
-    """Carries one request at a time. The methods `on_…` are the parser's callbacks."""
+    """One HTTP connection, for one request at a time. The `on_…` methods are parser callbacks."""
 
     transport: asyncio.Transport
 
@@ -234,7 +233,8 @@ class _Tunnel(asyncio.Protocol):
 
 
 class Origin:
-    """The server at `url`, which may contain a path, a user and a password."""
+    """Opens connections to the server at `url`, through the environment's proxy if there is one.
+    The URL may contain a path, a user and a password."""
 
     def __init__(self, url: str, connect_seconds: float, *, upgrades: bool = False) -> None:
         """Raises NotConnected if the URL is invalid. Set `upgrades` if connections will switch to
@@ -258,8 +258,7 @@ class Origin:
         self.connect_seconds = connect_seconds
 
     async def connect(self, create: Callable[[], _P]) -> _P:
-        """Connect to the server or its proxy, at the first address that answers. Raises
-        NotConnected."""
+        """Connect to the server or its proxy, trying all its addresses. Raises NotConnected."""
         loop, hop = asyncio.get_running_loop(), self._next_hop
         try:
             addresses = await loop.getaddrinfo(hop.host, hop.port, type=socket.SOCK_STREAM)
@@ -305,7 +304,7 @@ class Origin:
 
 
 class _Hop(NamedTuple):
-    """A server or a proxy."""
+    """The address of a server or a proxy."""
 
     host: str
     port: int
@@ -394,7 +393,7 @@ class ConnectionPool:
 
 
 def login_header(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
-    """The header with a URL's user and password, if it has any."""
+    """Build a Basic authentication header from a URL's user and password; empty without them."""
     secret = unquote_to_bytes(f"{url.username}:{url.password or ''}")
     return {} if url.username is None else {header: b"Basic " + base64.b64encode(secret)}
 

@@ -67,7 +67,7 @@ def well_known_key(index: int) -> bytes:
 def open_key(
     key: SecretStr | None, keystore: Path | None, password_file: Path | None, chain_id: int
 ) -> Signer:
-    """The signer for this chain, from a hex key or from a keystore with a password file.
+    """Load a signing key, from hexadecimal or from a keystore with a password file.
 
     Raises:
         KeyRefused: Neither or both are given, the keystore is unreadable, or a plain or well-known
@@ -91,7 +91,7 @@ def open_key(
 
 
 def remote_key(url: str, address: Address, chain_id: int) -> RemoteKey:
-    """A remote signer's key for this chain.
+    """Check that a remote signer is safe to use on this chain, and return a handle to its key.
 
     Raises:
         KeyRefused: On another chain than the local one, the account is well-known, or the URL is
@@ -125,9 +125,8 @@ def refuse_well_known(address: Address, chain_id: int) -> None:
 
 
 def _require_private(url: str, chain_id: int) -> None:
-    """Reject plain http, which exposes the password and lets others on the network change the
-    response. It is accepted on this machine and on the local chain, where nothing is at stake.
-    """
+    """Reject a signer's URL with plain http, unless the signer is on this machine or the chain is
+    local. Plain http exposes the password, and lets others change the response."""
     parts = urlsplit(url)
     host = (parts.hostname or "").lower()
     if parts.scheme == "https" or chain_id == LOCAL_CHAIN_ID or host == "localhost":

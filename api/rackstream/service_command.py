@@ -28,7 +28,7 @@ Settings = TypeVar("Settings", bound=ServiceEnvironment)
 
 
 class Variable(NamedTuple):
-    """A setting as its users see it. `default` is empty if it has none."""
+    """One environment variable of a service, for its help. `default` is empty if there is none."""
 
     names: list[str]
     is_required: bool

@@ -41,7 +41,7 @@ class EnergySource(IntEnum):
 
     @property
     def label(self) -> str:
-        """Its name in JSON."""
+        """The source's name in JSON."""
         return self.name.lower()
 
 
@@ -67,8 +67,8 @@ CLOSE_SECONDS: Final = 120
 """Reporters wait this long after an epoch's end for agents that have not declared it complete."""
 
 DISPUTE_WINDOW_SECONDS: Final = 3_600
-"""The dispute window of new deployments. Before release 0.4.0, a longer one leaves reporters too
-little time: from two hours on, a reading is stale before the next one is final."""
+"""The dispute window of new deployments. With contracts before release 0.4.0, it must stay below
+two hours, or figures go stale before the next ones are final."""
 
 ROUND_SECONDS: Final = 60
 """The next reporter becomes the proposer after this time without a report."""

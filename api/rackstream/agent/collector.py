@@ -34,7 +34,7 @@ _ERROR_BYTES: Final = 300
 def command_collector(
     command: Sequence[str], environment: Mapping[str, str], seconds: float = DEADLINE_SECONDS
 ) -> Collector:
-    """Runs `command` with the nonce in hexadecimal as its last argument."""
+    """Create a collector that runs `command`, with the hexadecimal nonce as last argument."""
 
     async def collect(nonce: bytes, _: Mapping[str, str]) -> list[Evidence]:
         output = await _run([*command, nonce.hex()], environment, seconds)

@@ -28,7 +28,7 @@ _HEADER: Final = re.compile(r"(?=.*(?:uuid|serial))[a-z_.,;\"\s]+", re.IGNORECAS
 
 
 def listed_in(path: Path) -> list[str]:
-    """NVIDIA's UUIDs or AMD's serial numbers in a file. Raises InvalidInput with the line."""
+    """Read GPU names (NVIDIA UUIDs or AMD serial numbers) from a file. Raises InvalidInput."""
     names: list[str] = []
     for number, text in enumerate(read_text(path, 200 * MAX_GPUS).split("\n"), 1):
         line = text.strip().strip('\ufeff",;').strip()

@@ -77,7 +77,8 @@ class Refusal:
 
 
 class Outbox:
-    """The undelivered batches of one agent. For one process and one thread at a time."""
+    """A durable queue of an agent's signed batches, in SQLite. It is not thread-safe, and only one
+    process can open it."""
 
     def __init__(
         self,
@@ -142,13 +143,10 @@ class Outbox:
         self._reporters = tuple(reporters)
 
     def append(self, make: Callable[[int], SignedBatch], stored_ms: int) -> SignedBatch:
-        """Store the batch that `make` signs with the next sequence number. It is on disk on return.
+        """Durably store the batch that `make` signs, given the next sequence number.
 
-        `stored_ms`: the machine's time, for `expire`.
-
-        Raises:
-            OutboxUnavailable: The disk is full, read-only or failing. Nothing was stored, and the
-                sequence number was not used.
+        `stored_ms` is the machine's time, for `expire`. Raises OutboxUnavailable; then nothing is
+        stored, and the sequence number stays unused.
         """
         with self._transaction():
             sequence = int(self._get("next_sequence"))

@@ -36,7 +36,7 @@ class Setup:
 
 
 async def examine(setup: Setup, http: httpx.AsyncClient) -> AsyncIterator[Finding]:
-    """All findings, in the order in which the problems should be fixed."""
+    """Run all checks, and yield the findings in the order in which they should be fixed."""
     yield good("key", f"the agent signs as {setup.agent}")
     sampled: frozenset[str] | None = None
     if setup.meter is None:

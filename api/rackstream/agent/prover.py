@@ -1,4 +1,4 @@
-"""Lets each chip sign once an hour, and sends the proofs to all reporters.
+"""Has each GPU's chip sign a challenge once an hour, and sends the proofs to all reporters.
 
 1. Ask the reporters for their challenges. More than a third must answer.
 2. Collect the chips' answers to the nonce, and verify them.
@@ -62,8 +62,11 @@ class _Challenge(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """The state of one hour's proofs. `confirmed` has, for each GPU, the reporters that accepted
-    its report. `was_tried` is set once a proof arrived, none is needed, or the collector failed."""
+    """The progress of one hour's proofs.
+
+    `confirmed` maps each GPU to the reporters that accepted its report. `was_tried` is set once
+    enough reporters answered, no proof is needed, or the chips gave no report.
+    """
 
     confirmed: dict[str, set[str]] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
@@ -79,8 +82,8 @@ class _Hour:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Prover:
-    """Collects and sends the chips' proofs; `run` is its loop. `names` returns the names of the
-    sampled GPUs. Recent proofs are stored in `folder`."""
+    """Collects the chips' attestation reports every hour, and sends them to the reporters as
+    proofs. `names` returns the sampled GPUs' names. Recent proofs are stored in `folder`."""
 
     names: Callable[[], Collection[str]]
     collector: Collector
@@ -110,7 +113,7 @@ class Prover:
         return [f"GPU {name} is unproven: {hour.problem}" for name in self._unproven(hour).values()]
 
     async def run(self) -> None:
-        """Prove until cancelled."""
+        """Collect and send proofs until cancelled."""
         try:
             while True:
                 self._wake.clear()
@@ -138,7 +141,8 @@ class Prover:
                 await self._attempt(epoch, hour, wanted)
 
     async def before_sending(self) -> None:
-        """Wait a few seconds for the previous hour's first proof attempt, as after a restart.
+        """Delay a sample batch by a few seconds if the previous hour's proof has not been tried
+        yet.
 
         The next batch may declare that hour complete, and reporters then close it at once.
         """
@@ -154,7 +158,7 @@ class Prover:
                 hour.was_tried.set()
 
     def _hour(self, epoch: Epoch) -> _Hour:
-        """Get or create an hour's state. A new state resumes an earlier process's deliveries."""
+        """Get or create an hour's state. Creating it resends the proofs stored before a restart."""
         if epoch not in self._hours:
             hour = self._hours[epoch] = _Hour()
             with suppress(OSError):
@@ -223,8 +227,7 @@ class Prover:
     def _identified(
         self, evidence: Sequence[Evidence], wanted: Mapping[str, str]
     ) -> tuple[list[GpuReport], str]:
-        """Return the wanted chips' reports in `evidence`, and the likely reason for missing
-        ones."""
+        """Match reports to the wanted GPUs. Also returns the likely reason if one is missing."""
         reports, refusal = {}, "no chip with its PDI answered"
         for answer in evidence:
             try:
@@ -237,7 +240,7 @@ class Prover:
         return list(reports.values()), refusal
 
     async def _challenge(self, reporter: str, epoch: Epoch) -> _Challenge | str:
-        """A reporter's challenge, or why there is none."""
+        """Fetch a reporter's challenge. Returns an error message if that fails."""
         try:
             response = await self.client.get(
                 f"{reporter}/v1/challenges/{epoch}",
@@ -256,8 +259,7 @@ class Prover:
             return reason_of(error)
 
     def _store(self, name: str, body: bytes) -> None:
-        """Write a proof to disk. An unsaved proof is still sent, and recollected after a
-        restart."""
+        """Save a proof for resending after a restart. A failed write is only logged."""
         try:
             self.folder.mkdir(exist_ok=True)
             partial = (self.folder / name).with_suffix(".part")

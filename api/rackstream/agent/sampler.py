@@ -41,7 +41,7 @@ _LONGEST_PAUSE_SECONDS = 5.0
 
 @dataclass(eq=False, repr=False)
 class Sampler:
-    """Samples periodically and fills the outbox. `run` is its loop.
+    """Collects GPU samples, signs them in batches, and stores the batches in the outbox.
 
     Attributes:
         source: Must continue after the outbox's last batch.

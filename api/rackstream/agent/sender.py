@@ -76,7 +76,7 @@ _SETTLED = frozenset({Verdict.DONE, Verdict.NOT_NEEDED, Verdict.REFUSED, Verdict
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A reporter's answer.
+    """A reporter's response to a batch, and what the agent should do next.
 
     Attributes:
         status: The HTTP status; 0 if there was no answer.
@@ -93,7 +93,7 @@ class Answer:
 
 
 def read_answer(status: int, body: bytes) -> Answer:
-    """Interpret an HTTP response by the module's table."""
+    """Decide from a reporter's HTTP response whether a batch is done, refused or retried."""
     problem = _problem(body)
     if status in _ACCEPTED:
         spread = problem.get("spreadMs")
@@ -136,7 +136,7 @@ def _unregistered(problem: Mapping[str, object]) -> GpuId | None:
 
 @dataclass(eq=False, repr=False)
 class Sender:
-    """Delivers to each reporter independently: a slow or failed one does not delay the others."""
+    """Sends the outbox's batches to each reporter separately, so a slow one delays no other."""
 
     outbox: Outbox
     client: httpx.AsyncClient

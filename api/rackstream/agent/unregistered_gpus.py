@@ -56,10 +56,8 @@ async def request_gpus(
 
 @dataclass(eq=False, repr=False)
 class UnregisteredGpus:
-    """The GPUs that are left out at the moment.
-
-    `domain` comes from `agent_domain`.
-    """
+    """Tracks GPUs that are not registered for this agent, and removes their samples from batches.
+    `domain` comes from `agent_domain`."""
 
     outbox: Outbox
     client: httpx.AsyncClient

@@ -37,7 +37,7 @@ class ClusterDoubt(NamedTuple):
 
 
 class CrossChecks(EventReader):
-    """Compares the energy, work and sales of a deployment's clusters."""
+    """Warns when a cluster's reported energy, work and sales do not fit together."""
 
     def __init__(self, platform: Platform) -> None:
         super().__init__(platform.client)

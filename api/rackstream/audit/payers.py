@@ -31,7 +31,7 @@ from rackstream.types import Address, ClusterId
 
 
 class PayersReader(EventReader):
-    """Finds the payers of one cluster's income, for one query. Reads sweeps once, newest first."""
+    """Finds out who paid each part of a cluster's inference income. Use one instance per query."""
 
     def __init__(
         self, platform: Platform, payments: InferencePayments, cluster_id: ClusterId
@@ -49,7 +49,7 @@ class PayersReader(EventReader):
         self._looking = asyncio.Lock()
 
     async def of(self, allocated: DecodedEvent, newest: int) -> Mapping[Address, int]:
-        """The payers of an IncomeAllocated event with their amounts in 10⁻⁶ dollars; empty if they
+        """Split an IncomeAllocated event's amount by payer. Returns an empty mapping if the payers
         cannot be determined.
 
         Args:
@@ -131,8 +131,7 @@ class PayersReader(EventReader):
         return batch.income_by_payer(credits[0].fields["entries"] if credits else [])
 
     async def _settled_ahead(self, closed: DecodedEvent) -> ExactBatch:
-        """Find the batch that the event `closed` completes. Searches backwards, as it is usually
-        recent."""
+        """Find the x402 batch that was settled earlier and that the event `closed` completes."""
         batch_id = closed.fields["batchId"]
         async for ahead in self._events_newest_first(
             self._settler, ("SettledAhead",), self._start, closed.log.block_number,

@@ -89,8 +89,8 @@ class PaymentTracer(TraceReader):
     # -- from the receipt to income ---------------------------------------------------------------
 
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
-        """Trace the payment to the waterfall. Return its amount in each IncomeReceived event, keyed
-        by log position."""
+        """Trace the payment from the payer to the waterfall. Returns how much of it each
+        IncomeReceived event holds, by log position."""
         receipt, root = trace.proven.receipt, trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
@@ -166,8 +166,7 @@ class PaymentTracer(TraceReader):
         return breakdown_of(unpacked, named, event.fields["entries"], short)
 
     async def _work(self, receipt: PaidFor, works: Iterable[Work]) -> Work:
-        """Find the receipt's cluster and model in `works`. If no model matches, return the
-        cluster's work without a model."""
+        """Pick the work with the receipt's cluster and model, or else the cluster alone."""
         for work in sorted(works):
             if work.cluster_id == receipt.cluster_id and work.model_id != NO_MODEL:
                 owner = await self._models.owner_of(work.model_id)
@@ -267,8 +266,8 @@ class PaymentTracer(TraceReader):
     async def _split(
         self, trace: TraceBuilder, incomes: dict[LogPosition, Fraction]
     ) -> dict[bytes, list[Fraction]]:
-        """Trace the payment through the waterfall. Return its amount in each funding of the
-        holders' stream, grouped by transaction hash."""
+        """Trace the payment through the waterfall. Returns how much of it each payout to the
+        holders' stream holds, grouped by transaction hash."""
         cluster_id, to = trace.proven.receipt.cluster_id, trace.to.number
         waterfall = WaterfallAttribution()
         tranches: dict[Address, int] = {}

@@ -19,7 +19,7 @@ from rackstream.types import Address, ClusterId
 
 
 class RentPayersReader(EventReader):
-    """Reads one cluster's rent, for one query."""
+    """Finds out who paid a cluster's rent. Use one instance per query."""
 
     def __init__(self, client: ChainClient, leases: ContractRecord, cluster_id: ClusterId) -> None:
         super().__init__(client)
@@ -34,7 +34,7 @@ class RentPayersReader(EventReader):
         return [event for event in events if _earned_usd6(event)]
 
     async def payments(self, earnings: Sequence[DecodedEvent]) -> list[Payment]:
-        """One payment for each of these events."""
+        """Convert lease events to payments by the accounts that rented the leases."""
         lessees = await self._lessees(earnings) if earnings else {}
         return [
             Payment(
@@ -46,8 +46,7 @@ class RentPayersReader(EventReader):
         ]
 
     async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
-        """Return the lessees by lease id. Reads events backwards until the oldest lease is
-        found."""
+        """Return the lessees by lease id. Reads events backwards to the oldest lease."""
         oldest = min(event.fields["leaseId"] for event in earnings)
         lessees = {}
         async for rented in self._events_newest_first(

@@ -50,7 +50,7 @@ _SOURCES: Final = {IncomeKind.INFERENCE: Source.INFERENCE, IncomeKind.OTHER: Sou
 
 
 def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
-    """The relations that one cluster's RELATION_EVENTS declare, oldest event first."""
+    """Build the periods of each related party from a cluster's events, given oldest first."""
     ended: list[Relation] = []
     lasting: dict[Address, Relation] = {}
     for event in events:
@@ -64,7 +64,7 @@ def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
 
 
 class RevenueAuditor(EventReader):
-    """Audits one cluster on one deployment.
+    """Compares a cluster's busy GPU time with its income, hour by hour, from chain events.
 
     Set `finds_payers` to identify who paid for inference. That costs node requests for each
     collection.
@@ -97,7 +97,7 @@ class RevenueAuditor(EventReader):
     async def hours(
         self, count: int, *, most_payments: int | None = None, most_relations: int | None = None
     ) -> list[AuditedHour]:
-        """The last `count` hours as of the newest block, the current one first.
+        """Audit the last `count` hours, starting with the current one.
 
         Hours before the cluster's first epoch are included only if something was paid in them.
 
@@ -149,7 +149,7 @@ class RevenueAuditor(EventReader):
         }
 
     async def lines_before(self, block: int) -> list[Payment]:
-        """Return the payments before `block` that imported a line of an income statement."""
+        """Return the payments before `block` for lines of an outside-income statement."""
         events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 

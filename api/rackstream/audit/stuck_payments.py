@@ -35,7 +35,7 @@ _PAYMENTS_EVENTS: Final = ("IncomeAllocated", "IncomeDeferred", "IncomeForwarded
 
 @dataclass(frozen=True, slots=True)
 class StuckPayment:
-    """A payment that can be forwarded, now or later, in 10⁻⁶ dollars.
+    """A payment that has not reached its cluster, and the contract call that forwards it.
 
     Attributes:
         id: Unique, even among payments that were stuck at the same place at different times.
@@ -67,7 +67,7 @@ class _Batch:
 
 
 class StuckPaymentFinder:
-    """Finds the stuck payments of one deployment. `follow` reads events, each block once."""
+    """Finds payments that have not reached their cluster. Call `follow` before `find`."""
 
     def __init__(self, platform: Platform) -> None:
         self._client = platform.client
@@ -92,10 +92,10 @@ class StuckPaymentFinder:
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
     async def follow(self, to_block: int) -> None:
-        """Read the events up to this block, inclusive. Raises Unavailable or ChainError; a repeated
-        call continues.
+        """Read new events up to and including `to_block`. Raises Unavailable or ChainError; the
+        next call resumes.
 
-        Choose a block that no reorganisation can remove if the finder is used again.
+        If the finder is reused, pass a block that no reorganisation can remove.
         """
         while self._next_block <= to_block:
             last = min(self._next_block + _STEP_BLOCKS - 1, to_block)

@@ -145,7 +145,7 @@ class SystemAudit:
 
 
 def receipt_domain(deployment: Deployment) -> Eip712Domain:
-    """The domain of the gateways' signatures."""
+    """Return the EIP-712 domain in which gateways sign receipts."""
     return gateway_domain(deployment.chain_id, deployment.address_of("InferencePayments"))
 
 

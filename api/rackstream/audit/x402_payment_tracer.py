@@ -32,9 +32,8 @@ from rackstream.types import Address, Digest
 
 @dataclass(frozen=True, slots=True)
 class Spent:
-    """The part of a payment that became income. Its IncomeAllocated event follows `event` in
-    `tx_receipt` and has `reference` as its root.
-    """
+    """The part of an x402 payment that became income. `event`, `tx_receipt` and `reference` locate
+    the IncomeAllocated event that follows."""
 
     event: DecodedEvent
     reference: Digest
@@ -62,7 +61,8 @@ class X402PaymentTracer(TraceReader):
         self._start = platform.block_of("X402Settler")
 
     async def spend(self, trace: TraceBuilder) -> Spent | None:
-        """Return the part of the payment that became income, or None. Add the rest to the trace."""
+        """Trace an x402 payment up to the cluster's income, and return the part that became income,
+        or None. Credits and pending money are added to `trace`."""
         receipt = trace.proven.receipt
         value = Fraction(receipt.promised_usd6)
         found = await self._used(trace)

@@ -27,7 +27,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import ContractReverted, UndecodableAnswer
 
 STABLECOIN = "Stablecoin"
-"""The name of the ABI for a deployment's stablecoin: the part of TestUsd's that services use."""
+"""The name of the stablecoin's ABI, which is the subset of TestUsd's ABI that services use."""
 
 STABLECOIN_ENTRIES = frozenset(
     {
@@ -181,7 +181,7 @@ def _all_named(parameters: Sequence[AbiEntry], values: Sequence[Any]) -> tuple[A
 
 
 def _nesting(parameters: Sequence[AbiEntry]) -> _Nesting:
-    """Build a function that turns the flat values of `_words_of` into named structs."""
+    """Build a function that regroups a flat sequence of decoded words into named structs."""
     make = _struct(_names(parameters))
     parts: list[Callable[[Iterator[Any]], Any]] = [
         _nesting(part["components"]) if "components" in part else next for part in parameters
@@ -266,7 +266,7 @@ class Function:
 
     @cached_property
     def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
-        """Decode with a cache: strings and arrays are slow, and most answers repeat."""
+        """A cached decoder for results with strings or arrays, which are slow and mostly repeat."""
         return lru_cache(_ANSWERS_KEPT)(
             lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
         )
@@ -304,8 +304,6 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class ContractAbi:
-    """One contract's functions and events, by name."""
-
     name: str
     functions: Mapping[str, Function]
     events: Mapping[str, Event]
@@ -336,7 +334,7 @@ def _event(entry: AbiEntry) -> Event:
 
 @cache
 def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
-    """The ABI of each contract that services call, by default from the newest release."""
+    """Return the ABIs of the contracts that services call. Defaults to the newest release."""
     contracts = contract_releases.load(release or contract_releases.newest_name()).contracts
     abis = {name: one.abi for name, one in contracts.items() if name not in _NOT_CALLED}
     usd = contracts["TestUsd"].abi
@@ -379,7 +377,7 @@ def _errors() -> Mapping[bytes, tuple[str, tuple[str, ...], tuple[str, ...]]]:
 
 
 def decode_revert(data: bytes) -> ContractReverted:
-    """The exception for a revert's data: a custom error with its arguments, a panic or a reason.
+    """Decode revert data into an exception: a custom error, a panic or a reason string.
 
     Data of an unknown error is included as hex.
     """

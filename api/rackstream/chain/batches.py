@@ -1,10 +1,10 @@
-"""Joins many reads into one request.
+"""Combines many chain reads into one request.
 
-Calls become a program that `eth_call` executes as if it created a contract. The node needs no
-extension, and nothing has to be deployed.
+Contract calls are compiled into a small EVM program, which `eth_call` runs like a contract
+creation. The node needs no extension, and nothing has to be deployed.
 
-A page follows a dozen kinds of events. Each kind needs the newest events, and the proof that the
-chain still has the older ones. `RecentBlocks` serves all kinds with one request.
+A web page also follows a dozen kinds of events. `RecentBlocks` fetches the newest events of all
+kinds in one request, and shares the headers that reveal a reorganisation.
 """
 
 from __future__ import annotations
@@ -28,9 +28,8 @@ from rackstream.errors import RackstreamError, UndecodableAnswer
 from rackstream.types import Address
 
 MAX_CALLS: Final = 32
-"""Calls in one request. Nodes limit what such a program returns to the size of a contract's code,
-24,576 bytes, which leaves 768 bytes for each result.
-"""
+"""The maximum calls in one request. Nodes limit the combined result to 24,576 bytes (the size limit
+of contract code), which leaves 768 bytes for each call."""
 
 _PARALLEL: Final = 8
 _MAX_HEADERS: Final = 10_000
@@ -63,7 +62,7 @@ class _Call:
 
 
 class RecentBlocks:
-    """Caches block headers and followed events for the chain that ends in `head`.
+    """Caches recent block headers and events up to `head`, so that many readers share requests.
 
     `read` fetches the events of the first blocks of a range, and says how many blocks it covered.
     """
@@ -128,11 +127,11 @@ def _includes(outer: range, inner: range) -> bool:
 
 
 class BatchingClient(ChainClient):
-    """A `ChainClient` whose `call` joins the calls that other tasks make at the same time.
+    """A `ChainClient` that combines concurrent contract calls into one request.
 
     Each caller gets its own result or ContractReverted. If the request fails, all get its error.
-    Headers and followed events are shared too (`RecentBlocks`). They are those of the chain
-    whose head `block` has returned last.
+
+    Recent headers and events are cached too (`RecentBlocks`), up to the newest block seen.
     """
 
     def __init__(self, *urls: str, **options: Any) -> None:
@@ -255,7 +254,7 @@ async def _call_together(
 
 
 def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
-    """The EVM code that makes these calls, followed by their calldata."""
+    """Build an EVM program that makes these calls and returns all their results."""
     length = len(_START) + len(calls) * len(_step(0, 0, bytes(20))) + len(_RETURN)
     steps, calldata = [], b""
     for to, data in calls:
@@ -265,7 +264,7 @@ def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
 
 
 def _step(position: int, size: int, to: bytes) -> bytes:
-    """The code of one call, whose calldata is at `position` of the program."""
+    """Build the EVM code for one call, whose calldata is at byte `position` of the program."""
     push_size, push_position = (b"\x61" + number.to_bytes(2) for number in (size, position))
     arguments = bytes.fromhex("60006000") + push_size + b"\x83\x73" + to  # …, DUP4, PUSH address
     return push_size + push_position + _COPY_CALLDATA + arguments + _CALL + _APPEND

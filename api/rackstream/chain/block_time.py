@@ -1,4 +1,4 @@
-"""Durations that services count in blocks, and their conversion by the measured block time."""
+"""Converts durations to numbers of blocks, using the chain's measured block time."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from typing import Final
 from rackstream.chain.views import Block
 
 SAMPLE_BLOCKS: Final = 1_000
-"""The sample's size. Timestamps are whole seconds, so a few blocks would be too coarse."""
+"""Block time is averaged over this many blocks, because timestamps have only whole seconds."""
 
 MIN_SAMPLE_BLOCKS: Final = 200
 
 _MIN_SECONDS: Final = Fraction(1, 10)
-"""No supported chain is faster. A test chain may mine any number of blocks in a second."""
+"""The lower limit for a measured block time. Only test chains mine faster."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""An asynchronous chain client. `providers` decides which node it asks, and when it waits.
+"""An asynchronous chain client. The module `providers` selects the node and handles retries.
 
 - A receipt is returned only once its block exists, and later reads see that block or a newer one.
   Base returns receipts before their block is sealed, and a load balancer's nodes lag.
@@ -58,11 +58,12 @@ _GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 
 
 class ChainClient(Providers):
-    """A client for one chain. It prefers the nodes at `urls` in the given order.
+    """Reads from and sends to one chain over JSON-RPC, preferring the nodes at `urls` in order.
 
-    `origin` is a contract whose creation event shows whether a node still has old events. Services
-    set `is_following`. The client then reads only at a current head, and the caller must read the
-    events of the last `lag_blocks` again, because a node that lags may omit them.
+    `origin` is a contract whose creation event shows whether a node still has old events.
+
+    Services set `is_following`, so that reads wait for an up-to-date head. They must re-read the
+    events of the last `lag_blocks`, because a lagging node may omit them.
     """
 
     def __init__(
@@ -132,8 +133,8 @@ class ChainClient(Providers):
         return await (self.head() if self._is_pinned(which) else self._block(which))
 
     async def transactions_in(self, number: int) -> list[Any] | None:
-        """A block's transactions in JSON-RPC's format; None if the node does not have the block.
-        A recent block is waited for, because the node may lag."""
+        """Fetch a block's transactions as raw JSON; None if the node lacks the block. Waits for a
+        recent block, because the node may lag."""
         is_recent = number > self.newest - await self.lag_blocks()
         read = partial(self._read_block, number) if is_recent else self._read
         with suppress(NodeRefused):
@@ -186,7 +187,7 @@ class ChainClient(Providers):
         )
 
     async def execute(self, code: bytes, *, block: int | str = "latest") -> bytes:
-        """The result of EVM code, which the node runs as if it created a contract."""
+        """Run EVM code with `eth_call`, like a contract creation, and return its output."""
         return await self._read_state(block, "eth_call", {"data": to_hex(code)}, _bytes)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
@@ -194,14 +195,13 @@ class ChainClient(Providers):
         return await self.estimate(_call_fields(to, data, sender))
 
     async def estimate(self, transaction: Mapping[str, str]) -> int:
-        """Estimate the gas of any transaction in JSON-RPC's format, such as a contract's
-        creation."""
+        """Estimate the gas of any transaction, given in JSON-RPC's format."""
         if self._is_pinned("latest"):
             return await self._read_state("latest", "eth_estimateGas", transaction, integer)
         return await self._read("eth_estimateGas", [transaction], integer)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Declare events that will be read for each block, so that a server can batch them."""
+        """Hint that these events will be read at every block. `BatchingClient` uses it."""
 
     async def logs(
         self,
@@ -246,7 +246,8 @@ class ChainClient(Providers):
     async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Call `LogReader.read` on the first node that has these events.
+        """Read the events at one end of a block range. Returns them and the number of blocks
+        covered.
 
         A lagging node may silently omit the newest blocks of a range. So after `catch_up`, each
         recent block is requested by its hash, which a node rejects if it lacks the block.
@@ -272,15 +273,15 @@ class ChainClient(Providers):
         return Fees(2 * newest.base_fee + tip, tip)
 
     async def l1_fee(self, transaction: bytes) -> int:
-        """The present fee in wei for publishing an unsigned transaction on L1, which OP-stack
-        chains add to the gas. It is 0 on other chains."""
+        """Return the L1 data fee in wei that an OP-stack chain would now charge for this unsigned
+        transaction. It is 0 on other chains."""
         calldata = _GET_L1_FEE + encode(("bytes",), (transaction,))
         # On other chains, the address has no code and the result is empty.
         return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
 
     async def operator_fee(self, gas: int) -> int:
-        """The present fee in wei that an OP-stack chain's operator adds to a transaction with this
-        much gas. It is 0 on other chains, and before the upgrade Isthmus."""
+        """Return the operator fee in wei that an OP-stack chain would now charge for this much gas.
+        It is 0 on other chains, and before the Isthmus upgrade."""
         calldata = _GET_OPERATOR_FEE + encode(("uint256",), (gas,))
         with suppress(ContractReverted):
             return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
@@ -311,13 +312,13 @@ class ChainClient(Providers):
         return await self._read("eth_sendRawTransactionSync", [to_hex(raw)], _receipt)
 
     async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
-        """The receipt of a mined transaction; None while it is not mined or only preconfirmed.
+        """Fetch a transaction's receipt; None while it is not mined or only preconfirmed.
 
-        Waits until the receipt's block exists; raises BlockMissing if that takes over 15 seconds.
-        Later reads of this client see that block or a newer one.
+        Waits up to 15 seconds for the receipt's block, then raises BlockMissing. Later reads of
+        this client see that block or a newer one.
 
-        Set `is_expected` if another response suggests that the transaction is mined. The client
-        then waits as long before it believes a node without the receipt, which may lag.
+        Set `is_expected` if the transaction is probably mined. A missing receipt is then also
+        retried for 15 seconds, because the node may lag.
         """
 
         async def ask(node: Node) -> Receipt | None:
@@ -377,9 +378,8 @@ class ChainClient(Providers):
             pause = min(2 * pause, _RECEIPT_POLL_SECONDS)
 
     async def calldata(self, tx_hash: bytes, to: Address) -> bytes | None:
-        """The calldata of a transaction to `to`; None if the node does not have the transaction or
-        it called another address, for which the same bytes may have another meaning.
-        """
+        """Fetch a transaction's calldata. Returns None if the node lacks the transaction, or if it
+        was not sent to `to`."""
         return await self._read(
             "eth_getTransactionByHash", [to_hex(tx_hash)], lambda answer: _calldata(answer, to)
         )
@@ -405,16 +405,14 @@ class ChainClient(Providers):
     async def _read_state(
         self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
     ) -> Result:
-        """Send a request whose parameters are a subject and a block."""
+        """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`."""
         at = (await self.head()).number if self._is_pinned(block) else block
         return await self._read_block(at, method, [subject, tag(at)], read)
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
-    """The number of confirmations after which a transaction is final.
-
-    This is the service's setting `confirmations`, or by default the blocks in CONFIRMED.
-    """
+    """Return how many confirmations make a transaction final: `confirmations` if set, otherwise the
+    number of blocks in CONFIRMED."""
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
 
 

@@ -36,7 +36,7 @@ _NEWEST_BLOCK = _body("eth_getBlockByNumber", "latest", False)
 
 
 class ChainClock:
-    """The time of the newest block of the node at `url`, read at most once in CACHE_SECONDS.
+    """A clock that returns the newest block's timestamp, cached for `cache_seconds`.
 
     - If the node is unavailable or serves another chain, the clock stands still. Before the first
       successful reading it raises ChainUnavailable instead.
@@ -56,7 +56,6 @@ class ChainClock:
         self._read_again_at = 0.0
 
     def now(self) -> int:
-        """Unix seconds."""
         with self._lock:
             if time.monotonic() >= self._read_again_at:
                 self._refresh()

@@ -25,7 +25,7 @@ _DELEGATION: Final = bytes.fromhex("ef0100")
 
 
 async def delegate_of(client: ChainClient, account: Address) -> Address | None:
-    """The contract whose code an account runs by EIP-7702; None for other accounts."""
+    """Return the contract to which an account has delegated (EIP-7702), or None."""
     code = await client.code_at(account)
     if not code.startswith(_DELEGATION):
         return None
@@ -61,9 +61,10 @@ class ContractAccounts:
         self._asked = 0
 
     async def has_signed(self, account: Address, digest: Digest, signature: bytes) -> bool:
-        """Whether a contract account accepts the signature of `digest`; False for other accounts.
+        """Ask a contract account whether `signature` is valid for `digest` (ERC-1271). Returns
+        False for an account without code.
 
-        Raises Unavailable, or Busy if too many others are being asked.
+        Raises Unavailable, or Busy if too many checks are in progress.
         """
         if self._asked >= _MAX_ASKED:
             raise Busy("too many contract accounts are being asked: try again soon")

@@ -48,7 +48,7 @@ AbiEntry = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class ReleasedContract:
-    """One contract of a release; the module's docstring describes the fields."""
+    """One contract in a release: its ABI, creation code, constructor arguments and access roles."""
 
     constructor: tuple[str, ...]
     restricted: Mapping[str, int]
@@ -64,7 +64,7 @@ class ReleasedContract:
 
     @property
     def inputs(self) -> Sequence[AbiEntry]:
-        """The constructor's parameters."""
+        """The ABI of the constructor's parameters."""
         found = (entry["inputs"] for entry in self.abi if entry["type"] == "constructor")
         return next(found, ())
 

@@ -53,10 +53,10 @@ SHARE: Final = "ClusterShare"
 OFFERING: Final = "Offering"
 
 FINANCING: Final = frozenset({"Vehicle", "Facility", "Covenants", "Auction", "HolderGovernor"})
-"""The contracts of an offered cluster. They are not recorded: the registry leads to them."""
+"""The contracts of an offered cluster. They are found through the registry, not the record."""
 
 PER_CLUSTER: Final = FINANCING | {SHARE}
-"""Contracts that are deployed for a cluster, not with the system."""
+"""Contracts that are deployed once per cluster, not once per platform."""
 
 MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
 """Contracts of release 0.3.0 that no other contract needs, and that any account can add."""
@@ -77,7 +77,8 @@ class ContractRecord:
 
 @dataclass(frozen=True, slots=True)
 class PendingRecord:
-    """An unfinished deployment: `deployer`'s transactions from `nonce` on, after `from_block`."""
+    """Marks an unfinished deployment, so that it can be resumed. Unrecorded contracts may have been
+    created by `deployer` from `nonce` on, after `from_block`."""
 
     deployer: Address
     nonce: int
@@ -123,28 +124,28 @@ class Deployment:
 
     @property
     def released(self) -> Mapping[str, ContractRecord]:
-        """All contracts but previews, by key: a singleton's name, or `ClusterShare:<id>`."""
+        """All recorded contracts except previews. The key is a name, or `ClusterShare:<id>`."""
         shares = {share_key(cluster_id): record for cluster_id, record in self.shares.items()}
         return {**self.contracts, **shares}
 
     def entry_of(self, key: str) -> ContractRecord:
-        """The contract with this key in `released`."""
+        """Look up a contract by its key: a name, or `ClusterShare:<id>`."""
         name, _, cluster_id = key.partition(":")
         return self.shares[int(cluster_id)] if cluster_id else self.contracts[name]
 
     def find(self, contract: str) -> ContractRecord | None:
-        """The record of a contract that exists once; None if the deployment lacks it."""
+        """Look up a platform-wide contract by name; None if it is not deployed."""
         return self.contracts.get(contract) or self.previews.get(contract)
 
     def record_of(self, contract: str) -> ContractRecord:
-        """The record of a contract that exists once. Raises DeploymentMissing."""
+        """Look up a platform-wide contract by name. Raises DeploymentMissing."""
         record = self.find(contract)
         if record is None:
             raise not_deployed(self.chain_id, contract)
         return record
 
     def address_of(self, contract: str) -> Address:
-        """The address of a contract that exists once. Raises DeploymentMissing."""
+        """Return a platform-wide contract's address. Raises DeploymentMissing."""
         return self.record_of(contract).address
 
     def stablecoin_address(self) -> Address:
@@ -162,7 +163,7 @@ class Deployment:
 
 
 def new(chain_id: int) -> Deployment:
-    """The record of a deployment without contracts. It uses the newest rules from its start."""
+    """Create an empty deployment record that uses the newest reporting rules from the start."""
     # Imported here because it takes a tenth of a second, and most commands only read a record.
     from rackstream.domain.telemetry.rules import NEW_SWITCH_OVERS
 
@@ -174,7 +175,7 @@ def share_key(cluster_id: int) -> str:
 
 
 def name_in(key: str) -> str:
-    """The name of the contract with this key."""
+    """Return the contract's name in a key such as `ClusterShare:3`."""
     return key.partition(":")[0]
 
 
@@ -204,7 +205,7 @@ def load(directory: Path, chain_id: int) -> Deployment:
 
 
 def parse(content: bytes, chain_id: int, source: str) -> Deployment:
-    """The deployment in a record. Raises DeploymentMalformed, which names `source`."""
+    """Parse a deployment record. Raises DeploymentMalformed, which names `source`."""
     try:
         deployment = _deployment(json.loads(content))
     except (InvalidInput, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:

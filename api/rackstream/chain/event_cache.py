@@ -31,13 +31,14 @@ if TYPE_CHECKING:
     from rackstream.chain.client import ChainClient
 
 _ALIGNED_BLOCKS: Final = 256
-"""The cache grows by this many blocks at a time. Younger blocks then fit into one request."""
+"""The cached range is extended in steps of this many blocks, not with every new block."""
 
 _PAGE_BLOCKS: Final = 50_000
 """The most blocks whose events are loaded into memory at once."""
 
 _SEARCH_BLOCKS: Final = 20_000
-"""From this many blocks on, finding a contract's creation is cheaper than reading them all."""
+"""For a range of at least this many blocks, bisecting for a contract's creation block is cheaper
+than reading the range."""
 
 _QUIET_REQUESTS: Final = 20
 _PROGRESS_SECONDS: Final = 5.0
@@ -62,14 +63,15 @@ def path_of(deployment: Deployment) -> Path:
 
 
 def copy(source: Path, target: Path) -> None:
-    """Replace the content of `target`. Both files may be in use. Raises sqlite3.Error."""
+    """Copy one cache file over another. Both may be in use. Raises sqlite3.Error."""
     target.parent.mkdir(parents=True, exist_ok=True)
     with closing(sqlite3.connect(source)) as old, closing(sqlite3.connect(target)) as new:
         old.backup(new)
 
 
 class EventCache:
-    """Caches events on disk. The stablecoin has too many, so it is exempt. `say` shows progress."""
+    """Caches a deployment's old events in SQLite. The stablecoin's events are too many to cache.
+    `say` receives progress messages."""
 
     def __init__(
         self, client: ChainClient, deployment: Deployment, say: Callable[[str], None]
@@ -146,7 +148,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """Return the newest block to cache. It precedes all blocks that event followers re-read."""
+        """Return the newest block that is safe to cache, because no reader re-reads it."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
@@ -160,7 +162,8 @@ class EventCache:
         self._say(f"warning: all past events are read again, because {self._path} failed: {error}")
 
     async def _check(self, newest: int) -> bool:
-        """Clear the cache after a reorganisation. Returns False if the node cannot check that."""
+        """Verify the cache against the chain, and clear it after a reorganisation. Returns False if
+        the node lacks the block needed to tell."""
         if newest <= self._checked_until:
             return True
         database, client = self._database, self._client
@@ -195,8 +198,8 @@ class EventCache:
     async def _skip_until_creation(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> None:
-        """Mark the blocks before a new contract's creation as read, if the node has old states.
-        Otherwise each new cluster would cost another reading of the whole history."""
+        """Skip the blocks before a contract was created, so that a new cluster does not cause
+        another scan of the whole history. This needs a node that keeps old state."""
         client, database = self._client, self._database
         seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
         new = set(addresses) - seen

@@ -74,7 +74,6 @@ class EventReader:
                 yield event
 
     async def _block_time(self, block: int) -> int:
-        """A block's timestamp in Unix seconds."""
         if block not in self._times:
             self._times[block] = (await self._client.block(block)).time
         return self._times[block]

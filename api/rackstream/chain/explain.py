@@ -48,7 +48,7 @@ _SUFFIXES: Final = {"Usd6": "usd", "At": "time", "Bps": "bps", "Seconds": "durat
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """`sentence` suits every reader. `hint` is a command that helps; web pages omit it."""
+    """A revert in plain words. `hint` is a command that may fix the problem; web pages omit it."""
 
     sentence: str
     hint: str | None = None
@@ -66,7 +66,7 @@ def explain(revert: ContractReverted) -> Explanation:
 
 @cache
 def known_reverts() -> Reverts:
-    """The entries of all features, by the error's name."""
+    """Collect every feature's `REVERTS` into one table, keyed by error name."""
     found: dict[str, Sentence | tuple[Sentence, str]] = {}
     for feature in iter_modules(import_module(_FEATURES).__path__):
         name = f"{_FEATURES}.{feature.name}.messages"

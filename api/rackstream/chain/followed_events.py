@@ -25,8 +25,11 @@ then check the same header for reorganisations, so a server fetches it only once
 
 
 class FollowedEvents:
-    """Follows the events with these names from block `start` on. `first_indexed` filters the first
-    indexed field. After a reorganisation of blocks that were read, it starts again."""
+    """Reads a contract's events from block `start` on, and caches those of settled blocks.
+
+    `first_indexed` filters by the first indexed field. A reorganisation of cached blocks clears the
+    cache.
+    """
 
     def __init__(
         self,
@@ -51,9 +54,11 @@ class FollowedEvents:
         return settled[:count] + young
 
     async def split_until(self, block: int) -> tuple[list[DecodedEvent], int, list[DecodedEvent]]:
-        """Like `until`, but avoids a copy. Returns all cached settled events, how many of them are
-        at or before `block`, and the newer events. The first list only grows, until a
-        reorganisation replaces it."""
+        """Return the events up to `block` without copying the cache.
+
+        The result is the list of all cached events, how many of them are at or before `block`, and
+        the newer, uncached events. The cached list only grows, until a reorganisation replaces it.
+        """
         client = self._contract.client
         async with self._turn:
             if await self._is_replaced(block):
@@ -107,9 +112,11 @@ class FollowedEvents:
 
 
 class FollowedBook(Generic[_Book]):
-    """Maintains a state (a "book") that is computed from events. Each settled event is applied only
-    once, so a long history does not slow updates. The callback `after` applies events to a book and
-    returns a new one, without changing the old one."""
+    """Maintains a state (a "book") built from events, applying each settled event only once.
+
+    The callback `after` returns a new book with the given events applied. It must not change the
+    old book.
+    """
 
     def __init__(
         self,
@@ -125,7 +132,7 @@ class FollowedBook(Generic[_Book]):
         self._turn = asyncio.Lock()
 
     async def at(self, block: int) -> _Book:
-        """The book after this block. Raises Unavailable or ChainError."""
+        """Return the state as of the end of `block`. Raises Unavailable or ChainError."""
         async with self._turn:
             settled, count, young = await self._events.split_until(block)
             source, applied, book = self._settled
@@ -143,8 +150,8 @@ class FollowedBook(Generic[_Book]):
 
 
 class Groups(Generic[_Group, _Key, _Value]):
-    """A book's entries by group, such as by cluster. A copy shares the groups that it does not
-    change with the original."""
+    """A copy-on-write mapping of groups, such as clusters, to their entries. A copy shares each
+    group with the original until the group is edited."""
 
     def __init__(self, original: Groups[_Group, _Key, _Value] | None = None) -> None:
         self._groups: dict[_Group, dict[_Key, _Value]] = dict(original._groups if original else {})

@@ -51,7 +51,7 @@ _MAX_PATIENCE: Final = 1_024
 
 
 class LogWindow:
-    """The number of blocks that a node accepts per request for events.
+    """Learns how many blocks a node accepts in one `eth_getLogs` request.
 
     After a refusal, the window shrinks to the range that worked. It doubles after a streak of
     successes, because the refused range may only have had too many events. Each refusal doubles the
@@ -115,8 +115,10 @@ class LogFilter:
 
 
 class LogReader:
-    """Reads events from `node`. `origin` is a contract that emitted an event when it was created;
-    without it, empty responses are always believed.
+    """Reads events from one node, in block ranges that the node accepts.
+
+    The creation event of the contract `origin` tests whether the node still has old events. Without
+    `origin`, empty responses are trusted.
     """
 
     def __init__(self, node: Node, origin: ContractRecord | None) -> None:
@@ -162,7 +164,7 @@ class LogReader:
                 return found, blocks
 
     async def require_history(self) -> None:
-        """Raise EventsUnavailable if the node does not have the event of `origin`."""
+        """Raise EventsUnavailable if the node no longer has `origin`'s creation event."""
         now = asyncio.get_running_loop().time()
         if now < self._has_history_until:
             return
@@ -195,7 +197,7 @@ class LogReader:
 
 
 def decode_log(entry: dict[str, Any]) -> Log:
-    """An entry of `eth_getLogs` or of a receipt."""
+    """Decode a log entry from `eth_getLogs` or from a receipt."""
     return Log(
         parse_address(entry["address"], "address"),
         tuple(_bytes(topic) for topic in entry["topics"]),

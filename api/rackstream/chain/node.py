@@ -89,7 +89,7 @@ Result = TypeVar("Result")
 
 
 class Node:
-    """A node at one URL that serves the expected chain.
+    """A JSON-RPC connection to one node, which checks that the node serves the expected chain.
 
     `failure` is the reason not to use the node, or None. `ChainClient` sets it after a failed
     request and after comparing nodes. `newest` is the last result of `newest_block`. `requests`
@@ -186,7 +186,7 @@ class Node:
         raise AssertionError("the last attempt returns or raises")
 
     async def _post(self, method: str, parameters: Sequence[object]) -> Any:
-        """The whole JSON-RPC response to one HTTP request."""
+        """Send one JSON-RPC request over HTTP, and return the parsed response."""
         if (held := self._held_until - time.monotonic()) > 0:
             raise ChainRateLimited(self.host, "HTTP 429", held)
         self.requests[method] += 1
@@ -207,7 +207,7 @@ class Node:
         raise ChainUnavailable(self.url, f"HTTP {status}")
 
     async def _exchange(self, body: bytes) -> tuple[int, bytes]:
-        """The status and content of the response to a POST request."""
+        """POST `body`, following redirects. Returns the response's status and content."""
         url = self.url
         for _ in range(_MAX_REDIRECTS + 1):
             pool = self._pools.get(url) or self._open(url)

@@ -23,8 +23,7 @@ that it is still valid after this time."""
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One transaction, and a sentence that says what it does. `to` is None if it creates a
-    contract."""
+    """One transaction, with a sentence that describes it. `to` is None for a deployment."""
 
     to: Address | None
     data: bytes
@@ -48,7 +47,8 @@ Party = Literal["holders", "lenders"]
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """An order in a few words. `title` starts with its verb; `facts` are names with values."""
+    """A short summary of an order, shown before signing. `title` starts with a verb. `facts` are
+    pairs of label and value."""
 
     title: str
     usd6: int
@@ -57,7 +57,8 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Steps in the order in which they are sent. Without steps, nothing is left to do."""
+    """The transactions of one action, in sending order, with the terms to show before signing. A
+    plan without steps means that there is nothing to do."""
 
     steps: Sequence[Step] = ()
 
@@ -71,7 +72,7 @@ class Plan:
     """Set if the account has already done this action, so that the steps would repeat it."""
 
     later: Sequence[str] = ()
-    """Descriptions of steps that need the results of `steps`. Another planner call builds them."""
+    """Describes further steps that can be built only after `steps` are mined."""
 
     is_independent: bool = False
     """Whether the other steps are still sent after one has failed."""
@@ -83,7 +84,7 @@ class Plan:
     """The role that the signer takes, such as lender. Its protections are shown with the terms."""
 
     summary: Summary | None = None
-    """If set, a review shows it first, and folds away the terms that are not warnings."""
+    """If set, the review shows the summary first and collapses all terms except warnings."""
 
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:

@@ -32,7 +32,8 @@ _Wrapper = TypeVar("_Wrapper", bound=Contract)
 
 
 class Platform:
-    """The contracts of a deployment. Looking up a missing one raises DeploymentMissing.
+    """Gives access to a deployment's contracts on a connected chain. Looking up a missing contract
+    raises DeploymentMissing.
 
     `directory` is the folder of the deployment record, or None if the record is read-only.
     `current` returns the newest contract release.
@@ -58,7 +59,7 @@ class Platform:
         return DeployedReleases(self.deployment, self._current, self._allows_unreleased)
 
     def own_directory(self) -> Path:
-        """The folder of the record. Raises ConfigurationError if this is a downloaded copy."""
+        """Return the deployment record's folder. Raises ConfigurationError if it is a download."""
         if self._directory is None:
             raise ConfigurationError(
                 "this command writes to the deployment record, so it needs the record's own folder,"
@@ -67,7 +68,7 @@ class Platform:
         return self._directory
 
     def record_path(self) -> Path:
-        """The file of the record. Raises ConfigurationError if this is a downloaded copy."""
+        """Return the deployment record's path. Raises ConfigurationError if it is a download."""
         return path_of(self.own_directory(), self.chain_id)
 
     def creation(
@@ -123,8 +124,7 @@ class Platform:
         return Stablecoin(self.client, self.deployment.stablecoin_address())
 
     async def now(self) -> int:
-        """The Unix second that a transaction would see. On a quiet chain the newest block is
-        old."""
+        """Return the next block's timestamp. On a quiet chain, the newest block is old."""
         pending = await self.client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
         return int(pending["timestamp"], 16) if pending else (await self.client.block()).time
 

@@ -1,4 +1,4 @@
-"""The nodes of a chain, as hosted providers run them. Commands and services use the same rules.
+"""Failover and retries across a chain's RPC nodes. Commands and services use the same rules.
 
 - If a node cannot be reached, does not respond in time, limits requests or returns an invalid
   response, the next one in the list is tried. A valid response is final, even if it is an error.
@@ -57,9 +57,10 @@ _FAILURES = (ChainUnavailable, ChainTimeout, ChainRateLimited, ChainStuck, Wrong
 
 
 class Providers:
-    """The nodes at `urls`, preferred in this order. `on_switch` gets the previous and the new node.
+    """Sends requests to the first working node among `urls`, and tracks the chain's head.
 
-    `newest` is the number of the newest block that is known to exist.
+    `on_switch` is called with the previous and the new node. `newest` is the highest block number
+    that is known to exist.
     """
 
     def __init__(
@@ -95,8 +96,7 @@ class Providers:
             await node.close()
 
     def pace(self, local_seconds: float, public_seconds: float = 2.0) -> float:
-        """Return the polling interval in seconds. It is longer on a public chain, whose providers
-        bill each request."""
+        """Pick a polling interval: longer on a public chain, whose providers bill requests."""
         return public_seconds if self.is_public else local_seconds
 
     # -- the head ---------------------------------------------------------------------------------
@@ -123,7 +123,7 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """Return the seconds since the head's timestamp or its last change, whichever is more."""
+        """Return the seconds since the head's timestamp or first sighting, whichever is more."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -172,7 +172,7 @@ class Providers:
         return (await self.block_time()).blocks_in(span)
 
     async def lag_blocks(self) -> int:
-        """The number of newest blocks that a usable node may not have yet."""
+        """Return how many blocks a usable node may lag behind the head."""
         return await self.blocks_in(MAX_LAG) if self.is_public else 0
 
     # -- requests ---------------------------------------------------------------------------------
@@ -192,7 +192,6 @@ class Providers:
     async def _read(
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
     ) -> Result:
-        """Send a request; returns its result, decoded by `read`."""
         return await self._ask(lambda node: node.request(method, parameters, read))
 
     async def _read_block(
@@ -202,9 +201,7 @@ class Providers:
         parameters: Sequence[object],
         read: Callable[[Any], Result],
     ) -> Result:
-        """Send a request that names `block`. If the block is known to exist, wait for a node that
-        has it.
-        """
+        """Send a request about `block`. If the block exists, wait for a node that has it."""
         if isinstance(block, str) or block > self.newest or not self.is_public:
             return await self._read(method, parameters, read)
 
@@ -227,7 +224,7 @@ class Providers:
     async def patiently(
         self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
     ) -> Result:
-        """Repeat an attempt while the nodes lag or limit requests."""
+        """Call `attempt`, and retry while the nodes lag or rate-limit."""
         lag_pauses, waited = iter(LAG_PAUSES if outwaits_lag else ()), 0.0
         while True:
             try:
@@ -301,7 +298,7 @@ class Providers:
 
 
 async def _newest_block(node: Node) -> int | RackstreamError:
-    """The node's newest block number, or the error, which is also stored as its failure."""
+    """Query a node's newest block number. An error is returned and stored in `node.failure`."""
     try:
         return await node.newest_block()
     except (*_FAILURES, NodeRefused) as failure:

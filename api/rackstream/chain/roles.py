@@ -23,10 +23,10 @@ REPORTER_REGISTRY_ROLE: Final = 9 << 32
 ARBITER_ROLE: Final = 10 << 32
 DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
-"""The role that replaces issuers with notice, in deployments that have an Offering. Since contract
-release 0.6.0, it cannot replace a Vehicle."""
+"""The role that can replace a cluster's issuer after a notice period. It exists in deployments with
+an Offering. Since contract release 0.6.0, it cannot replace a Vehicle."""
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
-"""The registrar's notice of a new issuer. It lets investors react before a Vehicle is replaced."""
+"""The notice period for replacing an issuer, which gives investors time to react."""
 
 ISSUER: Final = 64
 OPERATOR: Final = 65

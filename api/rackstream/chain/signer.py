@@ -1,4 +1,4 @@
-"""Accounts that sign for people, and the one way in which their plans are sent."""
+"""Signs and sends the plans of commands and the console. Services use `service.transactions`."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class NotMined(Unavailable):
 
 
 class StepsFailed(ChainError):
-    """Some steps of a plan failed; `sent` has the others."""
+    """Some steps of a plan failed. `sent` holds the steps that were mined."""
 
     code = "steps-failed"
 
@@ -69,8 +69,8 @@ class StepsFailed(ChainError):
 
 
 class Signer:
-    """An account that signs transactions and messages. This base class has no key: it stands for an
-    account that signs elsewhere, for which plans can only be simulated."""
+    """An account that signs transactions and messages. This base class has no key, so it can only
+    simulate plans. Subclasses add a way to sign."""
 
     def __init__(self, address: Address) -> None:
         self.address = address
@@ -88,7 +88,7 @@ class Signer:
         return await self.wait(client, step, await self.submit(client, step))
 
     async def submit(self, client: ChainClient, step: Step) -> bytes:
-        """The first half of `send`: hand the step to the node. Returns the transaction's hash."""
+        """Sign and send a step, and return its hash without waiting for it to be mined."""
         refuse_well_known(self.address, client.chain_id)
         if step.nonce is not None and await client.nonce_of(self.address, "pending") > step.nonce:
             raise Conflict(f"{self.address} has sent another transaction meanwhile: run this again")
@@ -107,7 +107,7 @@ class Signer:
             ) from refusal
 
     async def wait(self, client: ChainClient, step: Step, tx_hash: bytes) -> Receipt:
-        """The second half of `send`: wait until the step's transaction is mined."""
+        """Wait until a submitted step is mined, and return its receipt. Raises if it failed."""
         receipt = await client.wait_for_receipt(tx_hash, MINING_SECONDS)
         if receipt is None:
             raise NotMined(
@@ -230,8 +230,8 @@ async def send_plan(
     deployer: Signer | None = None,
     observer: Observer | None = None,
 ) -> Sent:
-    """Simulate a plan, then send its steps. If `plan` is a function, call it again while its result
-    has `later` steps.
+    """Simulate a plan, then send its steps. If `plan` is a planner function, it is called again
+    after each round until it has no `later` steps.
 
     `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. An
     independent plan continues after a failed step, and raises StepsFailed at the end.
@@ -292,8 +292,8 @@ async def wait_until_idle(
 async def describe_same_deposit(
     payments: InferencePayments, sender: Address, payer: Address, usd6: int, now: int
 ) -> str | None:
-    """Say when `sender` deposited this amount for `payer` in the 24 hours before `now`; None if it
-    did not. An older deposit does not count, so that regular top-ups need no flag."""
+    """Warn of a repeated deposit: describe an equal deposit of the last 24 hours, or return None.
+    Older deposits are ignored, so that regular top-ups need no confirmation."""
     client, since = payments.client, now - SECONDS_A_DAY
     newest, blocks = (await client.block()).number, _FIRST_SEARCH_BLOCKS
     while blocks < newest and (await client.block(newest - blocks)).time > since:

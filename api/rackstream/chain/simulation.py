@@ -49,7 +49,8 @@ async def with_role(
 async def _first_failure(
     platform: Platform, calls: Sequence[tuple[Address, bytes]], sender: Address
 ) -> tuple[int, ContractReverted] | None:
-    """The first call that reverts when all are made in one block, with its index."""
+    """Simulate the calls in one block. Returns the index and error of the first that reverts, or
+    None if none does or the node cannot simulate."""
     newest = await platform.client.block()
     block = {
         "blockOverrides": {"time": hex(max(await platform.now(), newest.time + 1))},

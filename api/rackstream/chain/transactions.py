@@ -71,8 +71,7 @@ def refusal_of(message: str) -> Refusal:
 
 
 def with_margin(gas_estimate: int) -> int:
-    """Add 25 % to a gas estimate, because the state can change before the transaction is mined:
-    another report in the same block makes storage more expensive, and an hour can end."""
+    """Add 25 % to a gas estimate, because the state can change before the transaction is mined."""
     return gas_estimate * 5 // 4
 
 
@@ -90,11 +89,10 @@ class Transaction:
 
     @property
     def digest(self) -> Digest:
-        """The digest that the sender signs."""
         return keccak256(_TYPE + rlp.encode(self._fields()))
 
     def signed(self, signature: Signature) -> SignedTransaction:
-        """The transaction with its sender's signature, which is not verified."""
+        """Attach the sender's signature, without verifying it."""
         raw = _TYPE + rlp.encode(
             [
                 *self._fields(),
@@ -140,8 +138,6 @@ class Transaction:
 
 @dataclass(frozen=True, slots=True)
 class SignedTransaction:
-    """The bytes for `ChainClient.send_raw`, and the transaction hash."""
-
     raw: bytes
     hash: Digest
     nonce: int

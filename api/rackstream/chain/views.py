@@ -77,7 +77,7 @@ class Fees:
 
 
 class ClusterStatus(IntEnum):
-    """IClusterRegistry.ClusterStatus."""
+    """A cluster's stage of life. Mirrors IClusterRegistry.ClusterStatus."""
 
     NONE = 0
     PROPOSED = 1
@@ -88,7 +88,7 @@ class ClusterStatus(IntEnum):
 
 
 class IncomeKind(IntEnum):
-    """IRevenueSink.IncomeKind."""
+    """The source of a cluster's income. Mirrors IRevenueSink.IncomeKind."""
 
     INFERENCE = 0
     LEASE = 1
@@ -97,7 +97,7 @@ class IncomeKind(IntEnum):
 
 
 class ProceedsKind(IntEnum):
-    """ICapitalProceeds.ProceedsKind."""
+    """The source of a one-off capital payout. Mirrors ICapitalProceeds.ProceedsKind."""
 
     SALE = 0
     INSURANCE = 1
@@ -106,7 +106,7 @@ class ProceedsKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """IClusterRegistry.Cluster; `share` is None until it is registered."""
+    """A cluster's entry in the registry. `share` is None until its share token is registered."""
 
     status: ClusterStatus
     first_epoch: int
@@ -117,7 +117,7 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSpec:
-    """IClusterRegistry.ClusterSpec; see there for the range of every field."""
+    """A cluster's hardware and cost terms. IClusterRegistry.sol gives each field's range."""
 
     gpu_model: str
     region: str
@@ -137,7 +137,7 @@ class ClusterSpec:
 
 @dataclass(frozen=True, slots=True)
 class MeterReading:
-    """IMetricsOracle.MeterReading: totals since going live; `epoch` is 0 if nothing is Final."""
+    """A cluster's final totals since it went live, up to `epoch` (0 if no hour is final yet)."""
 
     epoch: int
     energy_wh: int
@@ -148,7 +148,7 @@ class MeterReading:
 
 @dataclass(frozen=True, slots=True)
 class PayerAccount:
-    """IInferencePayments.PayerAccount: 10⁻⁶ dollars, Unix seconds."""
+    """A customer's prepaid balance for inference, with any requested withdrawal."""
 
     balance_usd6: int
     requested_usd6: int
@@ -158,7 +158,7 @@ class PayerAccount:
 
 @dataclass(frozen=True, slots=True)
 class Channel:
-    """IInferencePayments.Channel: the money that one key of a payer may spend at one gateway."""
+    """A payment channel: the money that one key of a payer may spend at one gateway."""
 
     limit_usd6: int
     expires_at: int
@@ -169,7 +169,7 @@ class Channel:
 
 @dataclass(frozen=True, slots=True)
 class ReportRecord:
-    """IMetricsOracle.ReportRecord; all zero if there is no such report."""
+    """The oracle's record of a posted report. All fields are zero if there is no such report."""
 
     epoch: int
     reporter_set_id: int
@@ -179,7 +179,7 @@ class ReportRecord:
 
 @dataclass(frozen=True, slots=True)
 class ReportHeader:
-    """IMetricsOracle.ReportHeader; `root` is the Merkle root of the clusters' leaves."""
+    """Identifies a report: its reporter set, epoch, round, and the Merkle root of its clusters."""
 
     reporter_set_id: int
     epoch: int
@@ -189,9 +189,8 @@ class ReportHeader:
 
 @dataclass(frozen=True, slots=True)
 class PostedCall:
-    """The arguments of a call of `IMetricsOracle.postReport`: `figures` are 32-byte words, each
-    signature has 65 bytes.
-    """
+    """The arguments of a `MetricsOracle.postReport` call. `figures` are packed words, and
+    `signatures` are concatenated, 65 bytes each."""
 
     header: ReportHeader
     figures: tuple[int, ...]
@@ -200,8 +199,10 @@ class PostedCall:
 
 @dataclass(frozen=True, slots=True)
 class StreamState:
-    """IClusterShare.StreamState: amounts in 2⁻⁷² × 10⁻⁶ dollars, except `funded_usd6`;
-    `rate_per_second` in 2⁻⁵² × 10⁻⁶ dollars.
+    """The state of a share token's income stream. Mirrors IClusterShare.StreamState.
+
+    Amounts are in 2⁻⁷² × 10⁻⁶ dollars, except `funded_usd6`. `rate_per_second` is in 2⁻⁵² × 10⁻⁶
+    dollars.
     """
 
     funded_usd6: int
@@ -214,7 +215,7 @@ class StreamState:
 
 @dataclass(frozen=True, slots=True)
 class AccountState:
-    """IClusterShare.AccountState: `earned` is unclaimed, in 2⁻⁷² × 10⁻⁶ dollars."""
+    """A holder's shares and income. `earned` is the unclaimed income, in 2⁻⁷² × 10⁻⁶ dollars."""
 
     balance: int
     encumbered: int
@@ -227,7 +228,7 @@ class AccountState:
 
 @dataclass(frozen=True, slots=True)
 class Encumbrance:
-    """IClusterShare.Encumbrance: of `amount` shares, the income of `assigned` goes to `payee`."""
+    """A pledge of `amount` shares. The income of `assigned` of those shares goes to `payee`."""
 
     amount: int
     assigned: int
@@ -237,9 +238,8 @@ class Encumbrance:
 
 @dataclass(frozen=True, slots=True)
 class InterestState:
-    """IClusterShare.interestState: `units` earn for a payee; `earned` is unclaimed, in
-    2⁻⁷² × 10⁻⁶ dollars.
-    """
+    """The income that an owner's pledged shares (`units`) earn for a payee. `earned` is the
+    unclaimed part, in 2⁻⁷² × 10⁻⁶ dollars."""
 
     units: int
     earned: int
@@ -248,7 +248,7 @@ class InterestState:
 
 @dataclass(frozen=True, slots=True)
 class WaterfallState:
-    """IWaterfall.WaterfallState, all in 10⁻⁶ dollars."""
+    """The running totals of a cluster's waterfall, in 10⁻⁶ dollars."""
 
     received: int
     undistributed: int
@@ -267,7 +267,7 @@ class WaterfallState:
 
 @dataclass(frozen=True, slots=True)
 class TrancheState:
-    """One tranche of a cluster, by seniority."""
+    """The income that the waterfall has assigned and paid to one loan."""
 
     address: Address
     assigned_usd6: int
@@ -276,7 +276,7 @@ class TrancheState:
 
 @dataclass(frozen=True, slots=True)
 class Attestation:
-    """IIdentityRegistry.Attestation: a KYC provider's attestation of a wallet."""
+    """A KYC provider's confirmation of who owns a wallet."""
 
     wallet: Address
     investor_id: bytes
@@ -300,7 +300,6 @@ def word_of(text: str) -> bytes:
 
 
 def cluster_spec(values: Sequence[Any]) -> ClusterSpec:
-    """A ClusterSpec from the struct's decoded fields."""
     model, region, gpu_set_root, documents_root, *numbers = values
     return ClusterSpec(
         text_of(bytes(model)),

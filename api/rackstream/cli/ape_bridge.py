@@ -38,7 +38,7 @@ def load_account(alias: str) -> AccountAPI:
 
 
 def find_signer(alias: str) -> Signer:
-    """An account in ape as a signer, also one of a plugin for hardware wallets."""
+    """Return a signer for the ape account with this alias, including hardware wallets."""
     return signer_of(load_account(alias))
 
 

@@ -45,7 +45,7 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
 async def audit_hours(
     platform: Platform, cluster_id: int, count: int = HOURS_SHOWN
 ) -> list[AuditedHour]:
-    """The newest `count` hours of a cluster, the current one first."""
+    """Audit a cluster's revenue for the last `count` hours, starting with the current one."""
     from rackstream.audit.revenue_auditor import RevenueAuditor
     from rackstream.types import ClusterId
 

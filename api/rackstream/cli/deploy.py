@@ -138,8 +138,10 @@ async def deploy(
 
 
 async def _open_record(run: Run, discard: bool) -> None:
-    """Record any contracts that an interrupted run created, then verify the record. With `discard`,
-    start a new record; this is allowed only if the old one belongs to an earlier local chain."""
+    """Recover the contracts of an interrupted run, then verify the deployment record.
+
+    `discard` starts a new record, but only if the old one belongs to an earlier local chain.
+    """
     from rackstream.chain import deployments
     from rackstream.chain.record import recording, verification
     from rackstream.errors import DeploymentError

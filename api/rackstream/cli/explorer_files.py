@@ -23,7 +23,7 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """The creation of a contract from a release. `arguments` is ABI-encoded hex without 0x."""
+    """How a contract was deployed. `arguments` are the constructor's, as ABI-encoded hex."""
 
     name: str
     address: Address
@@ -75,7 +75,7 @@ async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Cr
 
 
 def write_files(creation: Creation, directory: Path) -> Path:
-    """Write a contract's folder, and return it.
+    """Write the files that block explorers need to verify a contract. Returns their folder.
 
     `sourcify.json` and `etherscan.form` are the bodies of their API requests. `standard-input.json`
     and `contract.json` are for the forms on their websites.

@@ -40,9 +40,9 @@ _READ_SECONDS: Final = 120
 async def claim(
     run: Run, cluster_ids: tuple[ClusterId, ...], owner: Address | None, assigned_to: Address | None
 ) -> None:
-    """Pay out all that waits for an investor, from all clusters or from some.
+    """Pay out everything that an investor can claim, from all clusters or from some.
 
-    That is income, the proceeds of a sale, loan payments, refunds and outbid bids.
+    This includes income, proceeds of a sale, loan payments, refunds and outbid bids.
     """
     from rackstream.chain.plan import Plan
     from rackstream.errors import TransactionRefused

@@ -28,7 +28,7 @@ __all__ = ["platform"]
     help="Output folder, with one for each contract.",
 )
 async def export_sources(run: Run, out: Path) -> None:
-    """Write what Etherscan and Sourcify need to verify each contract. Sends nothing to them."""
+    """Export the files that Etherscan and Sourcify need to verify contracts. Uploads nothing."""
     from rackstream.cli import explorer_files
 
     creations, skipped = await explorer_files.read_creations(run.platform)

@@ -17,8 +17,11 @@ from rackstream.kit.cli.connection import choose_connection, record_folder
 
 
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
-    """Set the service's environment variables from `--profile`. Without it, use the current profile
-    unless the variables name a chain. Return the arguments and keywords for `main`."""
+    """Set a service's environment variables from a profile.
+
+    Without `--profile`, the current profile is used, unless the environment already names a chain.
+    Returns the remaining arguments, and the keywords for the service's `main`.
+    """
     parser = ArgumentParser(prog=f"rackstream {service}", add_help=False, allow_abbrev=False)
     parser.add_argument("--profile")
     if service == "statement":

@@ -123,7 +123,7 @@ _PACKAGES: Final[Mapping[str | None, Sequence[str]]] = {
 
 
 class _Program(click.Command):
-    """A service, which parses its arguments itself."""
+    """Wraps a service as a click command, and leaves argument parsing to the service."""
 
     def __init__(self, name: str, run: Callable[..., int | str | None]) -> None:
         super().__init__(name)

@@ -26,7 +26,7 @@ def find_anvil() -> bool:
 
 
 def cache_folder() -> Path:
-    """The folder in which the locked version is installed."""
+    """Return the cache folder for the pinned version of anvil."""
     digest = hashlib.sha256((PACKAGE / "package-lock.json").read_bytes()).hexdigest()
     return user_cache_path("rackstream") / f"anvil-{digest[:12]}"
 

@@ -17,9 +17,8 @@ DEFAULTS: Final[dict[str, Any]] = {
 
 
 def configure() -> None:
-    """Apply the defaults to the project in the working folder; what its own file sets takes
-    precedence. An anvil that `rackstream demo` installed is found as well.
-    """
+    """Configure ape with Rackstream's defaults, which a local `ape-config.yaml` overrides. Also put
+    a cached anvil on PATH."""
     from ape import project
     from ape.api.projects import ApeProject
     from ape.managers.config import merge_configs

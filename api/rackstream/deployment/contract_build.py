@@ -41,8 +41,7 @@ _IMPORT = re.compile(r'^\s*import\b[^;]*?"(\.[^"]+)"\s*;', re.MULTILINE)
 
 
 def is_checkout() -> bool:
-    """Whether the working folder is a checkout of this project, and not only has a copy of its
-    `ape-config.yaml`."""
+    """Whether the working folder is a source checkout of this project."""
     has_files = all(Path(name).is_file() for name in SETTINGS)
     return has_files and f"name: {PROJECT}" in Path("ape-config.yaml").read_text().splitlines()
 

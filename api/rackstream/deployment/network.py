@@ -1,4 +1,4 @@
-"""The chain that ape is connected to, and ape's accounts, for code that does not know ape."""
+"""Adapts ape's network, accounts and errors to Rackstream's own types."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def url_of(network: str) -> str:
 
 
 def find_account(alias: str) -> AccountAPI | None:
-    """The account with this alias in ape, also one of a plugin for hardware wallets."""
+    """Look up an ape account by alias, including hardware wallets; None if there is none."""
     try:
         return AccountAliasPromptChoice().convert(alias, None, None)
     except (click.BadParameter, ApeException, IndexError):
@@ -76,7 +76,6 @@ def find_account(alias: str) -> AccountAPI | None:
 
 
 def signer_of(account: AccountAPI) -> Signer:
-    """An account of ape as a signer."""
     if isinstance(account, TestAccount):
         key = bytes.fromhex(str(account.private_key).removeprefix("0x"))
         return KeySigner(Address(account.address), lambda: key)
@@ -84,7 +83,6 @@ def signer_of(account: AccountAPI) -> Signer:
 
 
 def _revert_in(error: ContractLogicError) -> ContractReverted:
-    """Convert ape's revert into a ContractReverted."""
     inputs = getattr(error, "inputs", None)
     if inputs is not None:
         shown = {name: to_hex(v) if isinstance(v, bytes) else v for name, v in inputs.items()}
@@ -120,7 +118,7 @@ def _host_asked(error: requests.RequestException | httpx.HTTPError) -> str | Non
 
 
 class _ApeSigner(Signer):
-    """Lets ape sign: with its keystore, or with a plugin such as one for hardware wallets."""
+    """Signs with an ape account: a keystore, or a plugin such as a hardware wallet."""
 
     def __init__(self, account: AccountAPI) -> None:
         super().__init__(Address(account.address))

@@ -27,7 +27,7 @@ _SWAP: Final = str.maketrans(",.", ".,")
 
 
 def parse_amount(value: object, field: str) -> int:
-    """`value`, a number or a text such as "$1,234.50", as an exact integer of millionths.
+    """Parse a number or a text such as "$1,234.50" into an exact integer of millionths.
 
     Raises:
         Malformed: Ambiguous, not a number, negative, with more than six decimals, or at least 10^78
@@ -58,7 +58,7 @@ def parse_amount(value: object, field: str) -> int:
 
 
 def parse_quantity(value: object, field: str) -> int:
-    """Like `parse_amount`, but for shares and other quantities. Raises Malformed."""
+    """Parse a quantity, such as shares, into millionths. Raises Malformed, also for "$"."""
     if "$" in str(value):
         raise Malformed(field, value, "a quantity, not dollars")
     return parse_amount(value, field)

@@ -92,9 +92,10 @@ def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
 
 
 class RecentCache(Generic[_Key, _Read]):
-    """A cache for results that take long to read. After `seconds`, a result is read again in the
-    background. Meanwhile visitors get the old result, unless it is older than `_OLDEST` ×
-    `seconds`."""
+    """Caches slow results, and refreshes them in the background once they are `seconds` old.
+
+    Callers get the old result meanwhile, unless it is more than ten times that old.
+    """
 
     def __init__(self, read: Callable[[_Key], Awaitable[_Read]], seconds: float, size: int) -> None:
         self._read = read
@@ -127,8 +128,8 @@ class RecentCache(Generic[_Key, _Read]):
 
 
 async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) -> _Read | None:
-    """Read an optional `part` of a page; None if that fails or is slow, so that the rest of the
-    page is still shown."""
+    """Await an optional `part` of a web page. Returns None if it fails or takes over `seconds`, so
+    that the rest of the page is still shown."""
     try:
         async with asyncio.timeout(seconds):
             return await reading

@@ -63,7 +63,7 @@ class Service(Protocol):
     name: str
 
     def start(self) -> None:
-        """Start it and wait until it is ready. Raises ProcessFailure."""
+        """Start the service and wait until it is ready. Raises ProcessFailure."""
 
     def is_alive(self) -> bool:
         """Whether it is running."""
@@ -100,7 +100,6 @@ def is_free(port: int, host: str = "127.0.0.1") -> bool:
 
 
 def require_free(what: str, port: int, remedy: str, host: str = "127.0.0.1") -> None:
-    """Raise PortTaken if `port` is in use."""
     if not is_free(port, host):
         raise PortTaken(what, port, remedy)
 
@@ -150,7 +149,7 @@ class Process(Protocol):
 
 @dataclass
 class Program:
-    """One command as a Service.
+    """A child process that a `Supervisor` can start, stop and restart.
 
     Attributes:
         environment: The complete environment of the process.
@@ -168,7 +167,7 @@ class Program:
     _process: Process | None = field(default=None, init=False)
 
     def launch(self) -> None:
-        """Start it without waiting. Raises ProcessFailure if the program cannot be executed."""
+        """Start the process without waiting. Raises ProcessFailure if it cannot be executed."""
         self.log.parent.mkdir(parents=True, exist_ok=True)
         self._process = self._spawn()
 
@@ -191,8 +190,7 @@ class Program:
                 ) from None
 
     def wait_until_ready(self) -> None:
-        """Wait until ready. If the program dies or times out, raise ProcessFailure with its log
-        tail."""
+        """Wait until the process is ready. Raises ProcessFailure if it dies or times out."""
         deadline = time.monotonic() + self.ready_seconds
         while not self.is_ready():
             if not self.is_alive():
@@ -212,7 +210,7 @@ class Program:
         return self._process is not None and self._process.poll() is None
 
     def ask_to_stop(self) -> None:
-        """Send it SIGTERM without waiting."""
+        """Send SIGTERM to the process, without waiting for it to exit."""
         if self._process is not None and self.is_alive():
             self._process.terminate()
 
@@ -233,7 +231,7 @@ class Program:
         return self._process.pid if self._process is not None and self.is_alive() else None
 
     def log_tail(self, lines: int = 15) -> str:
-        """The end of its log, and the path of the complete log."""
+        """Return the last lines of the process's log, followed by the log's path."""
         text = self.log.read_text(errors="replace") if self.log.exists() else ""
         tail = "\n".join(f"  {line}" for line in text.splitlines()[-lines:])
         return f"{tail}\n  (complete log: {self.log})"

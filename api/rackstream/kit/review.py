@@ -1,4 +1,4 @@
-"""Sorts a plan's terms for the person who signs it, alike for pages, commands and the console.
+"""Sorts a plan's terms into risks, protections and details, for the person who signs it.
 
 A term's first word gives its kind. "Warning" is a grave risk, "Caution" an ordinary risk, and
 "Protected" a check that the cluster passes. A promise that a cluster lacks is a grave risk too.
@@ -21,7 +21,7 @@ _TITLED: Final = re.compile(r"\w+: (Cluster \d+): ([^.]+)\. (.*)", re.DOTALL)
 
 
 class Point(NamedTuple):
-    """A risk or a protection, and the `term` that states it. The title can be empty."""
+    """One risk or protection in a review: the original `term`, split into title and text."""
 
     term: str
     title: str
@@ -34,7 +34,7 @@ class Point(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """Every term of a plan is in `risks`, `protections` or `details`. Grave risks come first."""
+    """A plan's terms, sorted for display into risks (gravest first), protections and details."""
 
     summary: Summary | None
     risks: Sequence[Point]
@@ -43,7 +43,7 @@ class Review:
 
     @classmethod
     def of(cls, plan: Plan) -> Review:
-        """Sort a plan's terms, which must include its clusters' notices and protections."""
+        """Sort a plan's terms into a review. Add the clusters' notices to the terms first."""
         risks, protections, details = list[Point](), list[Point](), list[str]()
         names_cluster = len(set(plan.invests_in)) > 1
         for term in plan.terms:

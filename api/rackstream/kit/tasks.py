@@ -31,7 +31,7 @@ _MAX_DUE: Final = 32
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A step that is due."""
+    """A transaction that the keeper should send."""
 
     purpose: str
     """The task's id. Retries keep it, and a task that becomes due again gets a new id.
@@ -50,7 +50,8 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class TaskContext:
-    """The finders' shared state. `account` pays gas; amounts below `min_usd6` are skipped."""
+    """What all of the keeper's task finders share. `account` pays for gas. Amounts below `min_usd6`
+    are not worth a transaction."""
 
     platform: Platform
     account: Address
@@ -81,7 +82,8 @@ class TaskContext:
 
 
 class TaskFinder:
-    """Finds tasks of one kind. Override `due` for a few calls, and `search` for slow work.
+    """Base class for finding one kind of keeper task. Override `due` for quick checks, or `search`
+    for slow ones.
 
     All methods raise Unavailable or ChainError. The keeper then calls them again later.
     """
@@ -120,7 +122,7 @@ class TaskFinder:
         return due
 
     async def poll(self) -> None:
-        """Search again, unless the last search is younger than SEARCH_SECONDS."""
+        """Run `search` and replace the planned tasks, at most once every SEARCH_SECONDS."""
         block = await self.platform.client.block()
         if not 0 <= block.time - self._searched_at < self.SEARCH_SECONDS:
             self.planned = {task.purpose: task for task in await self.search(block)}

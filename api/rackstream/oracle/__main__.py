@@ -118,7 +118,7 @@ def _prove_possession(settings: OracleSettings, operator: str) -> int:
 
 
 def _deployment(settings: OracleSettings) -> Deployment:
-    """The deployment record. Raises ConfigurationError if a contract that is needed is missing."""
+    """Load the deployment record. Raises ConfigurationError if it lacks a required contract."""
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     for name in _CONTRACTS:
         deployment.address_of(name)

@@ -17,8 +17,7 @@ class Backdated(InvalidInput):
 
 
 class NothingToState(NotFound):
-    """No statement is possible, because the reporter has measured none of a lease's unsettled
-    hours."""
+    """A lease statement is impossible: its first hour has no final measurement here."""
 
     code = "nothing-to-state"
 

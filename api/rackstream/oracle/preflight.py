@@ -77,7 +77,7 @@ class Setup:
 
 
 async def examine(setup: Setup) -> AsyncIterator[Finding]:
-    """All findings, in the order in which the problems should be fixed."""
+    """Run all checks, and yield the findings in the order in which they should be fixed."""
     client = chain.connect(setup.settings, setup.deployment)
     async with httpx.AsyncClient(timeout=setup.settings.peer_timeout_s) as http:
         try:
@@ -146,7 +146,7 @@ async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]
 
 
 async def _registration(oracle: MetricsOracle, account: Address) -> Finding:
-    """Whether the account is a reporter."""
+    """Check that the account is in the on-chain set of reporters."""
     reporters = await oracle.reporters()
     if account not in reporters:
         return bad(
@@ -189,9 +189,7 @@ async def _reporters(setup: Setup, client: ChainClient) -> tuple[Address, ...]:
 
 
 async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Finding]:
-    """Show which accounts sign and transmit, and check that their keys are available. Signs
-    nothing.
-    """
+    """Show which accounts sign and transmit, and check that their keys are available."""
     signer, transmitter = setup.signer, setup.transmitter
     if transmitter.address == signer.address:
         yield good("keys", f"{signer.address} signs the reports and pays for transactions")
@@ -315,8 +313,8 @@ async def _peers(
 async def _manifests(
     setup: Setup, client: ChainClient, http: httpx.AsyncClient, *, is_running: bool
 ) -> Finding:
-    """Find clusters with a current or scheduled GPU manifest that no reporter has. One reporter is
-    enough, since it passes the manifest on."""
+    """Check that some reporter has each cluster's current and scheduled GPU manifest. One is
+    enough, because reporters fetch manifests from each other."""
     running = [Peer(peer, url, http) for peer, url in setup.peers.items()]
     if is_running:
         running.append(
@@ -346,8 +344,8 @@ async def _manifests(
 
 
 async def _gpu_sets(registry: ClusterRegistry, number: int, epoch: Epoch) -> dict[Digest, str]:
-    """Map the roots of a cluster's current and scheduled GPU sets to labels for findings. Empty
-    sets are omitted, because they have no manifest."""
+    """Return the roots of a cluster's current and scheduled manifests, each with a label for
+    messages. Empty GPU sets have no manifest and are omitted."""
     spec, _ = await registry.spec_at(number, epoch)
     texts = {Digest(spec.gpu_set_root): str(number)}
     scheduled = await registry.scheduled_spec(number)

@@ -132,7 +132,7 @@ class Relay:
 
 
 def create_relay_app(relay: Relay, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """The application; it runs `relay` while it is up."""
+    """Create the relay's web application, which runs `relay` until shutdown."""
     routes = APIRouter(include_in_schema=False)
 
     @routes.post("/v1/samples")

@@ -92,7 +92,7 @@ _SIGNERS_SECONDS: Final = 5.0
 
 
 class Reporter:
-    """One reporter. `run` waits for the database and a node, then runs its loops."""
+    """Wires a reporter's components together, and runs their background loops."""
 
     def __init__(
         self,
@@ -414,7 +414,6 @@ class Reporter:
         return epoch_at(self._clock.now())
 
     def require_started(self) -> None:
-        """Raise NotStarted while the reporter is starting."""
         if not self._is_started:
             raise NotStarted("the reporter is starting; try again")
 
@@ -456,7 +455,6 @@ class Reporter:
             await directory.publish(await directory.announce(wanted, sign))
 
     def _current_peers(self) -> Sequence[Peer]:
-        """The peers that are in the set of reporters now."""
         return among(self._peers, self._watch.snapshot.reporters)
 
     def _start_waits(self, error: RackstreamError) -> None:
@@ -504,9 +502,7 @@ class Reporter:
             await asyncio.sleep(_SIGNERS_SECONDS)
 
     def _signer_failure(self) -> str | None:
-        """Return the reason why a signer cannot sign now, or None. Updates the metrics of the
-        signers.
-        """
+        """Update the signers' health metrics. Returns why a signer is failing, or None."""
         failures = {signs: account.failure for signs, account in self._accounts.items()}
         for signs, failure in failures.items():
             self.metrics.signers.labels(signs).set(failure is None)

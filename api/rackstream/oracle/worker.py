@@ -34,7 +34,7 @@ from rackstream.store.samples.commits import CommitStore
 
 
 class IngestWorker:
-    """Accepts samples for a reporter. `run` waits for node and database, then follows the chain."""
+    """A separate process that accepts sample batches into a reporter's database."""
 
     def __init__(self, settings: OracleSettings, deployment: Deployment, database_url: str) -> None:
         chain_id = deployment.chain_id
@@ -73,7 +73,6 @@ class IngestWorker:
             await self._database.close()
 
     def require_started(self) -> None:
-        """Raise NotStarted while the worker is starting."""
         if not self._is_started:
             raise NotStarted("the worker is starting; try again")
 
@@ -97,7 +96,7 @@ class IngestWorker:
 
 
 def create_worker_app(worker: IngestWorker, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """The application; it runs `worker` while it is up."""
+    """Create the worker's web application, which runs `worker` until shutdown."""
     operations = APIRouter(include_in_schema=False)
     operations.get("/livez")(get_livez)
     operations.get("/readyz")(worker.require_ready)

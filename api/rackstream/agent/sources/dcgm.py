@@ -71,7 +71,7 @@ _SLICES = re.compile(r"(\d+)g\.")
 
 @dataclass(slots=True)
 class _Seen:
-    """The lines of one GPU, by the metric's name."""
+    """The exporter's metric lines for one GPU, grouped by metric name."""
 
     lines: defaultdict[str, list[Metric]] = field(default_factory=lambda: defaultdict(list))
 

@@ -16,7 +16,7 @@ class CallHangs(Exception):
 
 
 class DriverCalls(Generic[T]):
-    """Runs one call at a time, each in its own thread.
+    """Runs blocking GPU driver calls with a deadline, one at a time, each in its own thread.
 
     A call that misses its deadline is abandoned: its thread cannot be ended and its result is
     discarded. Until it returns, further calls fail at once, so there is never more than one thread.

@@ -28,7 +28,7 @@ _SHOWN_CHARS = 300
 
 
 class Unit(NamedTuple):
-    """A metric's conversion for a Reading: multiply by `scale`, and cap at `highest`."""
+    """Converts a metric to an integer: multiply by `scale`. Results above `highest` are invalid."""
 
     scale: Decimal
     highest: int
@@ -45,7 +45,7 @@ WATTS = Unit(Decimal(1_000), 65_535_000)
 
 
 class Metric(NamedTuple):
-    """A line of an exporter with a valid value, in the unit of a Reading."""
+    """One parsed line of an exporter's metrics, with its value converted to an integer unit."""
 
     name: str
     labels: Mapping[str, str]
@@ -53,7 +53,7 @@ class Metric(NamedTuple):
 
 
 def metrics_in(text: str, units: Mapping[str, Unit]) -> tuple[list[Metric], list[str]]:
-    """The lines of the metrics in `units`, and messages about those with an invalid value."""
+    """Parse the metrics named in `units`. Returns them, and a message per invalid line."""
     metrics: list[Metric] = []
     invalid: list[str] = []
     for line in text.split("\n"):

@@ -67,7 +67,7 @@ class Meter(Protocol):
 
 
 class _GpuState:
-    """The state of one GPU between readings."""
+    """Accumulates one GPU's readings until the next sample."""
 
     __slots__ = (
         "_counter_mj",
@@ -112,7 +112,7 @@ class _GpuState:
         self._power = (now_ms, power_mw)
 
     def take_sample(self, uuid: str, now_ms: int, *, is_billable: bool) -> Sample:
-        """The sample of all readings since the last one."""
+        """Average the readings since the last sample into a new sample, and clear them."""
         if self._is_integrated is None:
             # Some devices have a counter that is always 0.
             has_power = self._power is not None
@@ -218,8 +218,7 @@ class LiveSource:
         await self._meter.close()
 
     async def _read(self, now_ms: int) -> tuple[set[str], tuple[str, ...]]:
-        """Read all GPUs. Returns the UUIDs of those with a reading, and messages about the
-        others."""
+        """Read all GPUs. Returns the UUIDs that were read, and messages about the others."""
         readings = await self._meter.read()
         seen: set[str] = set()
         for reading in readings.gpus:

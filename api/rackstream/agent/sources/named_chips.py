@@ -10,7 +10,7 @@ from rackstream.domain.attestation.promise import split_name
 
 
 class NamedChips:
-    """A `Meter` that renames GPUs to their `names` in the manifest. Others keep their UUID."""
+    """Wraps a `Meter`, and replaces GPUs' UUIDs with their manifest names from `names`."""
 
     def __init__(self, meter: Meter, names: Iterable[str]) -> None:
         self._meter = meter

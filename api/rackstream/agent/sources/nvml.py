@@ -52,7 +52,7 @@ class _GpuHistory:
 
 
 class _Gpu:
-    """One GPU of an open NVML. Its functions block; `calls` runs them with a deadline."""
+    """Reads one GPU through NVML. Its methods block, so run them through `calls`."""
 
     def __init__(
         self, nvml: Any, index: int, histories: dict[str, _GpuHistory], with_pdi: bool

@@ -1,7 +1,7 @@
-"""Conditions in which a GPU that still answers counts as down. A sample reports them in `xid`.
+"""Detects faults with which a GPU still responds but counts as down. Samples report them in `xid`.
 
-Power capping, throttling by software and corrected memory errors are not among them: a GPU works
-as specified with these.
+Power capping, software throttling and corrected memory errors are not faults: with these, a GPU
+still works as specified.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class Vitals:
     nvlinks: tuple[bool | None, ...] = ()
 
     def unknown(self) -> list[str]:
-        """The conditions that cannot be detected, in words."""
+        """List the kinds of fault that these readings cannot reveal."""
         known = {
             "uncorrectable memory errors": self.uncorrectable_errors is not None,
             "failed row remapping": self.failed_remappings is not None,

@@ -12,7 +12,7 @@ from rackstream.types import EnergySource, GpuId
 
 @dataclass(frozen=True, slots=True)
 class Collected:
-    """The result of one `Source.collect`.
+    """The new samples from a source, and the time up to which they are complete.
 
     Attributes:
         samples: In ascending time, all after the previous `through_ms`.
@@ -26,7 +26,7 @@ class Collected:
 
 
 class Source(Protocol):
-    """Samples of this agent's GPUs."""
+    """Produces the samples of this agent's GPUs, from live readings or a recorded trace."""
 
     @property
     def energy_source(self) -> EnergySource:

@@ -43,9 +43,9 @@ class KeyChannel(NamedTuple):
 
 
 class KnownReceipt(NamedTuple):
-    """The fields of a verified receipt, stored compactly because an audit keeps all receipts.
+    """A verified receipt, reduced to the fields that the audit needs, to save memory.
 
-    `root` is the root of the receipt's collection, if the gateway has given a valid proof.
+    `root` is the Merkle root of its collection, if the gateway has given a valid proof.
     """
 
     id: bytes
@@ -63,8 +63,11 @@ class KnownReceipt(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """The result of a comparison. `compared` and `unknown` count the payers with and without enough
-    receipts. `excess` lists the amounts collected beyond the compared payers' receipts."""
+    """The result of comparing collected money with receipts.
+
+    `compared` counts the payers with enough receipts, `unknown` those without. `excess` lists the
+    amounts that were collected beyond the receipts.
+    """
 
     compared: int
     unknown: int
@@ -76,8 +79,8 @@ class Comparison(NamedTuple):
 
 
 class Charges:
-    """Sums the charges of the receipts under on-chain roots. For each collection, call `add` and
-    then a `compare_…` method.
+    """Checks that gateways collected no more than their receipts charge. For each collection, call
+    `add` and then a `compare_…` method.
 
     Args:
         receipts: All given receipts by leaf.
@@ -115,7 +118,8 @@ class Charges:
         *,
         is_x402: bool = False,
     ) -> None:
-        """Count the receipts under a root, each once. `leaves` is None if they are not known."""
+        """Add the charges of the receipts under a Merkle root, counting each receipt once. `leaves`
+        is None if the gateway's batch is unavailable."""
         if leaves is None and not is_x402:
             self._without_leaves.add(gateway)
         for leaf in chain(leaves or (), self._under_root.get((gateway, root), ())):
@@ -160,9 +164,8 @@ class Charges:
         credits: Sequence[int],
         leaves: Collection[Digest] | None,
     ) -> Comparison:
-        """Compare a batch of x402 payments with its receipts, by payer, since credits are per
-        payer. Failed payments are left out, and so are those that somebody else settled: their
-        money is not in the batch.
+        """Compare each payer's x402 payments in a batch with its receipts. Payments that failed or
+        were settled by somebody else are left out, because the batch did not receive their money.
 
         Args:
             credits: The words of Credited.

@@ -19,8 +19,6 @@ _PARALLEL: Final = 8
 
 
 class TimedEvent(NamedTuple):
-    """An event, and the Unix second of its block."""
-
     event: DecodedEvent
     time: int
 

@@ -50,7 +50,7 @@ class _Loan:
 
 @dataclass(slots=True)
 class _Financing:
-    """A cluster's loans by seniority, and its last auction.
+    """The replayed state of a cluster's loans, by seniority, and of its last auction.
 
     Attributes:
         owed_at_close: For each loan, its debt plus the income that it had booked.
@@ -139,7 +139,7 @@ class FinancingCheck:
         return lines
 
     async def _sale(self, financing: _Financing, closed: TimedEvent, seller: Seller) -> Finding:
-        """Divide the winning bid, and compare each part."""
+        """Recompute how the winning bid is divided, and compare with what each party got."""
         waterfall = self._platform.waterfall
         capital = self._platform.get(CapitalProceeds)
         auction, log = closed.address, closed.event.log

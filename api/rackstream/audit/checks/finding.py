@@ -43,7 +43,7 @@ class Unit(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A compared value: as the audit computed it, and as it was found."""
+    """One comparison: the value that the audit computed, and the value that it found."""
 
     name: str
     computed: int | str
@@ -80,7 +80,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Something that was compared, or that could not be.
+    """The result of one audit check: the compared values, or the reason why it could not run.
 
     Attributes:
         subject: Names it within its section.

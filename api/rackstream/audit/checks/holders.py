@@ -35,7 +35,7 @@ _GROUP: Final = 500
 
 @dataclass(slots=True)
 class _Share:
-    """A cluster's share, all income that it received, and the last event of each earner."""
+    """The replayed state of a cluster's share token. `places` has each account's last event."""
 
     cluster_id: ClusterId
     contract: ClusterShare
@@ -76,7 +76,7 @@ class HolderCheck:
                     yield finding
 
     async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
-        """Compare these earners. A difference is reported only if a second reading confirms it."""
+        """Compare these accounts with the contract. Differences are confirmed by a re-read."""
         found = await map_concurrently(
             lambda earner: self._earner(share, earner), earners, _PARALLEL
         )
@@ -131,7 +131,6 @@ class HolderCheck:
 
 
 def _apply(share: _Share, timed: TimedEvent) -> None:
-    """Add an event to the share's accounts."""
     fields = timed.event.fields
     share.replay.apply(timed.name, fields, timed.time)
     if timed.name == "StreamFunded":

@@ -45,7 +45,7 @@ class _ListedServer:
 
 
 class ModelCheck:
-    """Checks the models of these clusters, with the ModelRegistry as of block `to`."""
+    """Checks that the models sold on these clusters match their owners' signed statements."""
 
     def __init__(
         self, platform: Platform, clusters: Sequence[ClusterId], to: Block, source: ReceiptSource

@@ -45,7 +45,7 @@ _MAX_FILE_BYTES = 1_000_000_000
 
 @dataclass(frozen=True, slots=True)
 class FaultyReceipt:
-    """A receipt with an invalid signature. `leaf` is the leaf that its file names."""
+    """A receipt that failed verification. `name` is its file, and `leaf` its claimed hash."""
 
     name: str
     leaf: Digest | None
@@ -72,7 +72,7 @@ class ReceiptSource:
         await self._client.aclose()
 
     async def batch(self, gateway: Address, root: Digest) -> PublishedBatch:
-        """A gateway's batch with this root.
+        """Return a gateway's published batch with this Merkle root, from the files or the gateway.
 
         Raises NotFound if it was not given and the gateway does not have it, InvalidInput if the
         gateway's answer is not a batch.

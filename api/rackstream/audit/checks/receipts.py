@@ -40,8 +40,8 @@ _OF_SETTLER: Final = ("Settled", "SettledAhead", "Allocated", "PassedOn")
 
 @dataclass(slots=True)
 class _Collection:
-    """A collection of payments, assembled from one transaction's events. The first event supplies
-    `root` and `entries`. `paid_usd6` is the total taken from the payers."""
+    """One collection of payments by a gateway, assembled from its transaction's events. `paid_usd6`
+    is the total taken from the payers."""
 
     gateway: Address
     root: Digest
@@ -66,7 +66,7 @@ class _Collection:
 
 
 class ReceiptCheck:
-    """Checks the collections for `clusters` up to block `to`."""
+    """Checks the gateways' collections against vouchers and receipts, up to block `to`."""
 
     def __init__(
         self, platform: Platform, clusters: Sequence[ClusterId], to: Block, source: ReceiptSource
@@ -282,7 +282,7 @@ class ReceiptCheck:
 
 
 def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collection:
-    """The collection that begins with an event."""
+    """Start a collection from its first event."""
     fields = event.event.fields
     settled = fields
     if event.name == "Allocated":

@@ -24,7 +24,7 @@ from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
 @dataclass(frozen=True, slots=True)
 class ClusterHour:
-    """The chain's data for one cluster and epoch. `domain` is that of the agents' signatures."""
+    """The on-chain inputs for recomputing a cluster's hour. `domain` comes from `agent_domain`."""
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -35,7 +35,7 @@ class ClusterHour:
 
 
 class Sampled(NamedTuple):
-    """The number of shards that were checked, and the total number."""
+    """The shards that a spot check covered, and the cluster's total number of shards."""
 
     shards: Sequence[int]
     total: int
@@ -43,7 +43,7 @@ class Sampled(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RecomputedHour:
-    """The result.
+    """A cluster's figures and sample root, recomputed from the signed batches.
 
     Attributes:
         faults: Each invalid batch, with the reason. Invalid batches are left out.
@@ -83,7 +83,7 @@ def recompute(
 
 
 def registered_gpus(cluster_id: ClusterId, root: bytes, manifest: bytes) -> GpuTable:
-    """The manifest's GPUs. Raises InvalidInput if they are not the registered ones."""
+    """Parse a manifest and check it against the registered `root`. Raises InvalidInput."""
     named, gpus = parse_whole(manifest)
     found = gpus.checked_root()
     if (named, found) != (cluster_id, root):

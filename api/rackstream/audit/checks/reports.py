@@ -82,7 +82,7 @@ _ASK_REPORTERS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class _Posted:
-    """A posted report. `accepted` has the figures of each cluster as the contract took them."""
+    """A report on chain. `accepted` has each cluster's figures as the contract stored them."""
 
     root: Digest
     epoch: Epoch
@@ -106,7 +106,7 @@ class _Queue:
 
 
 class ReportCheck:
-    """Checks the reports of `clusters` up to block `to`. `workers` recomputes the hours."""
+    """Recomputes the reports of `clusters` from signed samples, up to block `to`."""
 
     def __init__(
         self,
@@ -380,8 +380,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Check that the sampled shards' sums do not exceed the whole cluster's figures. The same limit
-    applies to their unavailable, non-busy and unbilled time."""
+    """Check a cluster's reported figures against a sample of its shards: no sum in the sample may
+    exceed the cluster's. That includes unavailable, idle and unbilled time."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}

@@ -48,8 +48,7 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True)
 class ReportedHour:
-    """A reporter's record of the batches behind a cluster's figures, and their sample root. Since
-    version 3 of the rules, `shard_roots` identifies the batches."""
+    """Names the batches behind a cluster's reported hour: by id, or by shard root since rules 3."""
 
     batch_ids: Sequence[Digest]
     sample_root: Digest
@@ -61,7 +60,8 @@ FaultFinder = Callable[[bytes], Awaitable[str]]
 
 
 class SampleSource:
-    """Reads from `folder`, `archive` and `reporters`, and saves valid downloads in the folder.
+    """Fetches the samples and manifests for an audit from a folder, an archive or reporters. Valid
+    downloads are saved in the folder.
 
     If no reporter has valid data, returns the invalid data, so that the audit can show the fault.
     """
@@ -91,8 +91,7 @@ class SampleSource:
     async def hours(
         self, root: Digest, root_of: Callable[[Mapping[ClusterId, ReportedHour]], Digest]
     ) -> dict[ClusterId, ReportedHour]:
-        """Return the cluster entries of the report with this root. The callback `root_of`
-        recomputes the root from the entries, to verify them.
+        """Fetch a report's cluster entries. `root_of` recomputes the report's root to verify them.
 
         Raises NotFound or InvalidInput.
         """
@@ -142,8 +141,8 @@ class SampleSource:
         return await self._document(gpus_name(root), path, fault_of)
 
     async def from_archive(self, read: Callable[[Archive], Awaitable[_Result]]) -> _Result:
-        """Call `read` with the archive, which must be set. After a minute of failures, the archive
-        is not tried again. Raises NotFound with the reason."""
+        """Call `read` on the archive, with retries. Raises NotFound if it fails. After a minute of
+        failures, the archive is never tried again."""
         assert self.archive is not None
         pauses = iter(_ARCHIVE_PAUSES)
         while not self._archive_failure:

@@ -28,7 +28,7 @@ from rackstream.types import ZERO_DIGEST, ClusterId, Digest, Epoch, GpuId
 
 @dataclass(frozen=True, slots=True)
 class ShardHour:
-    """The inputs of a shard, besides its batches.
+    """Everything needed to recompute one shard's hour, except its batches.
 
     Attributes:
         gpus: The shard's registered GPUs.
@@ -47,7 +47,7 @@ class ShardHour:
 
 @dataclass(frozen=True, slots=True)
 class RecomputedShard:
-    """The result for a shard. Invalid batches are left out, and listed in `faults`."""
+    """A shard's recomputed Merkle root and sums. `faults` lists the invalid batches."""
 
     root: Digest
     measured: Measured
@@ -67,8 +67,7 @@ def recompute_lines(hour: ShardHour, lines: bytes) -> RecomputedShard:
 
 
 def recompute_file(hour: ShardHour, archive: Archive) -> RecomputedShard:
-    """Recompute a shard from its file. Raises NotFound, ArchiveUnavailable or its subclass
-    ArchiveDamaged."""
+    """Recompute a shard from its archived file. Raises NotFound or ArchiveUnavailable."""
     from rackstream.archive.parquet import used_batches
 
     name = shard_name(hour.cluster_id, hour.epoch, hour.shard)

@@ -51,7 +51,7 @@ class _Checked(NamedTuple):
 
 
 class ShardCheck:
-    """Recomputes epochs under the versions of the rules that use shards."""
+    """Recomputes a cluster's hour shard by shard, for rules 3 and later."""
 
     def __init__(
         self,

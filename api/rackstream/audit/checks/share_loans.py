@@ -75,7 +75,7 @@ class ShareLoanCheck:
         self._deferred = Counter[Address]()
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """One finding for each step of a loan, then one for each loan and each deferred lender.
+        """Yield a finding per loan event, per loan, and per lender with a deferred payment.
 
         Raises Unavailable or ChainError.
         """
@@ -196,7 +196,7 @@ def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
 
 
 def _sold(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
-    """Check a sale of collateral: it must have been on offer, at no more than the price paid."""
+    """Check that sold collateral was for sale, and that the buyer paid the asking price."""
     price, loan.sold_for = fields["priceUsd6PerShare"], fields["amountUsd6"]
     auction = loan.auction_price if now >= loan.auction_from else 0
     offered = [price for price in (auction, loan.ask if now < loan.ask_until else 0) if price]

@@ -55,8 +55,7 @@ def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:
 
 @dataclass(slots=True)
 class _Cluster:
-    """A cluster's replayed waterfall. `tranches`: each lender's part of the current
-    distribution."""
+    """A cluster's replayed waterfall. `tranches` has the loans' parts of the next distribution."""
 
     replay: WaterfallReplay
     last_epoch: Epoch | None
@@ -67,7 +66,7 @@ class _Cluster:
 
 
 class WaterfallCheck:
-    """Checks the waterfalls of `clusters` up to block `to`."""
+    """Recomputes every distribution of income for `clusters`, up to block `to`."""
 
     def __init__(self, platform: Platform, clusters: Sequence[ClusterId], to: Block) -> None:
         self._client = platform.client
@@ -112,8 +111,7 @@ class WaterfallCheck:
             yield await self._totals(cluster_id, cluster)
 
     async def _cluster(self, cluster_id: ClusterId) -> _Cluster | None:
-        """Set up a cluster's replay with all its past specifications; None if it never went
-        live."""
+        """Set up a cluster's replay with all its specifications; None if it never went live."""
         block = self._to.number
         cluster = await self._registry.cluster(cluster_id, block=block)
         if not cluster.first_epoch or cluster.share is None:
@@ -219,7 +217,7 @@ class WaterfallCheck:
 
 
 def _apply(cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent) -> Iterator[Finding]:
-    """Add an event that is not a distribution."""
+    """Replay an event other than a distribution. Yields a finding for a new specification."""
     fields, replay = event.event.fields, cluster.replay
     match event.name:
         case "ClusterStatusChanged":

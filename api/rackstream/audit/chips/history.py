@@ -18,7 +18,7 @@ from rackstream.domain.telemetry.roster import Roster
 from rackstream.types import Address, ClusterId, Digest, Epoch, GpuId
 
 RosterOf = Callable[[ClusterId, Digest], Awaitable[Roster | None]]
-"""The GPUs of a cluster's manifest with a root; None if nobody has it."""
+"""Looks up a cluster's manifest by root, and returns its GPUs, or None if nobody has it."""
 
 _MAX_SPECS: Final = 24_000
 
@@ -75,7 +75,8 @@ class ChipHistory:
         return {pdi: standing(listed, listings, epoch) for pdi, listed in by_chip.items()}
 
     async def listings(self, cluster_id: ClusterId, epoch: Epoch) -> Mapping[GpuId, Listing]:
-        """A cluster's GPUs in `epoch`, if it is measured and promises attestation.
+        """Return the epochs for which each of an attested cluster's GPUs has been listed without a
+        break. The result is empty if the cluster is not attested or not measured in `epoch`.
 
         A manifest that nobody has is ignored. Withholding a manifest therefore neither releases
         chips nor stops the reports of other clusters.

@@ -34,7 +34,8 @@ _COMPARED_EPOCHS: Final = 4
 
 
 class ProofCheck:
-    """Verifies proofs. `manifest` returns a cluster's manifest by root, or raises NotFound."""
+    """Verifies the chip proofs of attested clusters for the audit. `manifest` fetches a cluster's
+    manifest by root, or raises NotFound."""
 
     def __init__(
         self,

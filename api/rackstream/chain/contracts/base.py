@@ -21,8 +21,6 @@ ZERO_ADDRESS = Address("0x0000000000000000000000000000000000000000")
 
 @dataclass(frozen=True, slots=True)
 class DecodedEvent:
-    """A decoded event and its log entry."""
-
     name: str
     fields: dict[str, Any]
     log: Log
@@ -34,8 +32,8 @@ class DecodedEvent:
 
 
 class Contract:
-    """A deployed contract: ABI, address and chain client. `abi` names a contract that has no
-    wrapper class."""
+    """Calls a deployed contract's functions and reads its events, by name. Pass `abi`, a contract's
+    name, if the contract has no subclass."""
 
     ABI: ClassVar[str]
 
@@ -48,7 +46,7 @@ class Contract:
         return self.abi.functions[function].encode(arguments)
 
     def step(self, function: str, *arguments: object, text: str) -> Step:
-        """A transaction that calls a function; `text` says what it does."""
+        """Build a plan's step that calls `function`. `text` describes it to the user."""
         return Step(self.address, self.encode(function, *arguments), text, function == "approve")
 
     async def read(self, function: str, *arguments: object, block: At = "latest") -> Any:
@@ -72,9 +70,7 @@ class Contract:
         to_block: At = "latest",
         first_indexed: Sequence[bytes] = (),
     ) -> list[DecodedEvent]:
-        """The events with these names, oldest first; `first_indexed` filters the first indexed
-        field.
-        """
+        """Fetch these events, oldest first. `first_indexed` filters the first indexed field."""
         by_topic = {self.abi.events[name].topic: self.abi.events[name] for name in names}
         topics: list[bytes | Sequence[bytes] | None] = [list(by_topic)]
         if first_indexed:
@@ -107,7 +103,7 @@ class Contract:
             yield self._decoded(log)
 
     def decode_logs(self, logs: Sequence[Log]) -> list[DecodedEvent]:
-        """This contract's events among the logs of a receipt."""
+        """Decode the logs that this contract emitted, and skip all others."""
         known = {event.topic for event in self.abi.events.values()}
         return [
             self._decoded(log)

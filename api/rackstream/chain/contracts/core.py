@@ -29,7 +29,7 @@ from rackstream.types import Address
 
 
 class ClusterRegistry(Contract):
-    """contracts/registry/interfaces/IClusterRegistry.sol."""
+    """Reads clusters and their specifications. See IClusterRegistry.sol."""
 
     ABI = "ClusterRegistry"
 
@@ -66,7 +66,7 @@ class ClusterRegistry(Contract):
 
 
 class MetricsOracle(Contract):
-    """contracts/oracle/interfaces/IMetricsOracle.sol."""
+    """Reads and posts the clusters' hourly figures. See IMetricsOracle.sol."""
 
     ABI = "MetricsOracle"
 
@@ -125,9 +125,7 @@ class MetricsOracle(Contract):
         return self.encode("finalize", cluster_id, limit)
 
     async def posted_call(self, tx_hash: bytes) -> PostedCall | None:
-        """The arguments of `postReport` in a transaction; None if it called something else, such as
-        a contract that posts reports.
-        """
+        """Decode a transaction's `postReport` arguments; None if it called something else."""
         calldata = await self.client.calldata(tx_hash, self.address)
         arguments = calldata and self.abi.functions["postReport"].decode_arguments(calldata)
         if not arguments:
@@ -137,7 +135,7 @@ class MetricsOracle(Contract):
 
 
 class ClusterShare(Contract):
-    """contracts/share/interfaces/IClusterShare.sol."""
+    """Reads a cluster's share token: balances and income. See IClusterShare.sol."""
 
     ABI = "ClusterShare"
 
@@ -205,13 +203,13 @@ class ClusterShare(Contract):
 
 
 class HolderDesk(Contract):
-    """contracts/share/interfaces/IHolderDesk.sol."""
+    """Executes requests that shareholders have signed. See IHolderDesk.sol."""
 
     ABI = "HolderDesk"
 
 
 class Waterfall(Contract):
-    """contracts/revenue/interfaces/IWaterfall.sol."""
+    """Reads how each cluster's income is divided. See IWaterfall.sol."""
 
     ABI = "Waterfall"
 
@@ -223,8 +221,8 @@ class Waterfall(Contract):
         return int(await self.read("inflowPausedUntil", block=block))
 
     async def pays_available_only(self, cluster_id: int, *, block: At = "latest") -> bool | None:
-        """Whether the contracted rate is paid for available GPU time only; None if this Waterfall
-        is older than the rule, and pays for all registered time."""
+        """Whether the operator's contracted rate is paid only for available GPU time. Returns None
+        for an older Waterfall, which always pays for all registered time."""
         try:
             return bool(await self.read("paysAvailableOnly", cluster_id, block=block))
         except ContractReverted:
@@ -235,20 +233,20 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """Two amounts: the running cost of final hours, rounded down; and that cost plus the
-        maximum cost of all later hours, rounded up."""
+        """Return the operator's total running cost twice: for final hours only (rounded down), and
+        with the maximum cost of all later hours added (rounded up)."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 
 
 class CapitalProceeds(Contract):
-    """contracts/revenue/interfaces/ICapitalProceeds.sol."""
+    """The contract that pays out the proceeds of a cluster's sale. See ICapitalProceeds.sol."""
 
     ABI = "CapitalProceeds"
 
 
 class IdentityRegistry(Contract):
-    """contracts/compliance/interfaces/IIdentityRegistry.sol."""
+    """Reads which wallets are admitted to hold shares. See IIdentityRegistry.sol."""
 
     ABI = "IdentityRegistry"
 
@@ -265,7 +263,7 @@ class IdentityRegistry(Contract):
 
 
 class Authority(Contract):
-    """contracts/access/interfaces/IAuthority.sol."""
+    """Reads which accounts hold which roles. See IAuthority.sol."""
 
     ABI = "Authority"
 
@@ -280,6 +278,6 @@ class Authority(Contract):
 
 
 class RelatedParties(Contract):
-    """contracts/registry/interfaces/IRelatedParties.sol; only its events are used."""
+    """The contract in which clusters declare their related parties. Only its events are read."""
 
     ABI = "RelatedParties"

@@ -18,7 +18,7 @@ from rackstream.types import Address, ClusterId, Digest
 
 
 class ModelRegistry(Contract):
-    """contracts/registry/interfaces/IModelRegistry.sol."""
+    """Reads the owners and weight hashes of registered models. See IModelRegistry.sol."""
 
     ABI = "ModelRegistry"
 
@@ -30,15 +30,14 @@ class ModelRegistry(Contract):
     async def owner_and_weights(
         self, model_id: bytes, *, block: At = "latest"
     ) -> tuple[Address, Digest]:
-        """A model's owner, and the hash of its weights; zero if the owner registered none. Raises
-        ContractReverted if the model is not registered.
-        """
+        """Return a model's owner and the hash of its weights (zero if none is registered). Raises
+        ContractReverted for an unknown model."""
         owner, *_, weights_hash = await self.read("model", model_id, block=block)
         return Address(owner), Digest(weights_hash)
 
 
 class InferencePayments(Contract):
-    """contracts/payments/interfaces/IInferencePayments.sol."""
+    """Reads customers' prepaid balances, and collects vouchers. See IInferencePayments.sol."""
 
     ABI = "InferencePayments"
 
@@ -53,9 +52,7 @@ class InferencePayments(Contract):
     async def collectable_usd6(
         self, payer: Address, key: Address, gateway: Address, *, block: At = "latest"
     ) -> int:
-        """The maximum that can be collected from this channel now, in addition to earlier
-        collections.
-        """
+        """Return how much more the gateway can collect from this payment channel now."""
         return int(await self.read("collectableUsd6", payer, key, gateway, block=block))
 
     async def inflow_paused_until(self, *, block: At = "latest") -> int:
@@ -100,7 +97,7 @@ class InferencePayments(Contract):
 
 
 class X402Settler(Contract):
-    """contracts/payments/interfaces/IX402Settler.sol."""
+    """Settles batches of x402 payments. See IX402Settler.sol."""
 
     ABI = "X402Settler"
 

@@ -44,7 +44,7 @@ class Stablecoin(Contract):
         return str(await self.read("name", block=block))
 
     async def version(self, *, block: At = "latest") -> str:
-        """The version in its EIP-712 domain."""
+        """Return the version string of the stablecoin's EIP-712 domain."""
         return str(await self.read("version", block=block))
 
     async def is_paused(self, *, block: At = "latest") -> bool:

@@ -26,7 +26,8 @@ _METADATA_BYTES: Final = 53
 
 @dataclass(frozen=True)
 class DeployedReleases:
-    """Finds each contract's release. `current` returns the newest one, possibly unfinished."""
+    """Determines which contract release each of a deployment's contracts comes from. `current`
+    returns the newest release, which may be unfinished."""
 
     deployment: Deployment
     current: Callable[[], Release] = contract_releases.newest
@@ -46,7 +47,7 @@ class DeployedReleases:
         return contract_releases.load(contract_releases.finished()[-1])
 
     def by_name(self) -> dict[str, Release]:
-        """The release of every contract, recorded or still to be deployed, in order of deployment.
+        """Map each contract's name to its release, including contracts that are not deployed yet.
 
         A new deployment uses `for_new`. In an existing one, missing contracts come from the release
         of the first recorded contract, or from `for_new` if that lacks them. New Vehicles always
@@ -62,7 +63,7 @@ class DeployedReleases:
         return releases | dict.fromkeys(FINANCING & current.contracts.keys(), current)
 
     def find_by_code(self, name: str, code: bytes) -> Release | None:
-        """Find the newest release with the source hash that ends `code`; None if there is none.
+        """Identify the release of deployed `code` by the source hash at its end; None if unknown.
 
         This identifies a contract, but does not prove that it is genuine.
         """
@@ -78,7 +79,7 @@ class DeployedReleases:
         return self._of_entry(self.deployment.entry_of(key))
 
     def code_of(self, key: str) -> ReleasedContract:
-        """A recorded contract as its release has it."""
+        """Return a recorded contract's ABI and creation code, from its release."""
         release = self.of(key)
         released = release.contracts.get(name_in(key))
         if released is None:
@@ -88,9 +89,9 @@ class DeployedReleases:
         return released
 
     def require_complete(self) -> None:
-        """Raise DeploymentMissing with the first contract that an interrupted deployment lacks.
+        """Raise DeploymentMissing if an interrupted deployment still lacks a required contract.
 
-        The market's contracts, and those from later releases than the system's, may be missing.
+        The market's contracts, and those added in later releases, are optional.
         """
         deployment = self.deployment
         if deployment.stablecoin is None:

@@ -67,7 +67,7 @@ def file_url(url: str) -> str:
 
 
 class Directory:
-    """The signed service URLs of one platform, stored for all processes of a user.
+    """Discovers and verifies the URLs of a platform's services, and caches them on disk.
 
     `members` are the keys in the reporter set. `reporter_urls` is updated in place. Before the
     first refresh, it has all stored URLs.
@@ -84,7 +84,7 @@ class Directory:
         self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
 
     def stored(self, service: Service | None = None) -> list[Announcement]:
-        """The newest accepted announcements. Their signers may have lost their role since."""
+        """Return the cached announcements. Their signers' roles are not checked again."""
         with suppress(OSError, InvalidInput):
             self._keep(self._parse(self._path.read_bytes()))
         return [entry for entry in self._known.values() if service in (None, entry.service)]
@@ -106,7 +106,8 @@ class Directory:
         return [entry for entry in valid if self._known[entry.subject] == entry]
 
     async def accept(self, announcement: Announcement) -> None:
-        """Store an announcement, unless a newer one is stored. Raises NotAuthorised, Oversized."""
+        """Verify an announcement and store it, unless a newer one is stored. Raises BadSignature,
+        NotAuthorised or Oversized."""
         service, signer = announcement.service, announcement.signer
         if not self._is_signed(announcement):
             raise BadSignature(f"{signer} has not signed this for this platform", value=signer)
@@ -119,8 +120,8 @@ class Directory:
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign, store and return an announcement, or return the stored one if its URL is the same.
-        `wanted.number` is the current Unix second."""
+        """Sign and store an announcement, unless the stored one has the same URL. Returns the one
+        in force. Pass the current Unix second as `wanted.number`."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
         if known and known.url == wanted.url:
@@ -131,8 +132,7 @@ class Directory:
         return signed
 
     async def publish(self, announcement: Announcement) -> None:
-        """Send an announcement to the server, unless the platform file already listed it at the
-        last read. Raises PeerUnavailable."""
+        """Upload an announcement, unless the server already lists it. Raises PeerUnavailable."""
         if self.url is None or announcement in self._published:
             return
         try:

@@ -45,7 +45,7 @@ _OWN_MACHINE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
 async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], None]) -> Path:
-    """A folder with a verified copy of the record at `url`, for the client's chain.
+    """Download and verify the deployment record at `url`. Returns the folder of its local copy.
 
     Raises ConfigurationError if the record cannot be downloaded and there is no copy, or if it
     contradicts the copy; DeploymentMalformed; RecordMismatch if it differs from the chain.
@@ -132,7 +132,7 @@ def require_safe(request: httpx.Request) -> None:
 
 
 def require_addition(known: Deployment, published: Deployment, url: str, folder: Path) -> None:
-    """Raise ConfigurationError if a contract of the copy in `folder` is changed or missing."""
+    """Raise ConfigurationError unless `published` only adds contracts to `known`."""
     after = _entries(published)
     changed = [name for name, entry in _entries(known).items() if after.get(name) != entry]
     if changed:

@@ -28,7 +28,7 @@ from rackstream.types import Address
 
 
 async def note_progress(platform: Platform, deployer: Address) -> None:
-    """Record that all contracts of `deployer` so far are recorded, and that more may follow."""
+    """Save the deployer's nonce before a deployment, so that a killed run can be recovered."""
     client = platform.client
     nonce = await client.nonce_of(deployer)
     pending = PendingRecord(deployer, nonce, (await client.block()).number)
@@ -36,7 +36,7 @@ async def note_progress(platform: Platform, deployer: Address) -> None:
 
 
 def finish(platform: Platform) -> None:
-    """Record that no more contracts follow."""
+    """Mark the deployment record as having no contract creation in progress."""
     save(platform, replace(platform.deployment, pending=None))
 
 
@@ -133,7 +133,7 @@ def _add(platform: Platform, key: str, entry: ContractRecord) -> None:
 
 
 async def _block_of(client: ChainClient, deployer: Address, nonce: int, low: int, high: int) -> int:
-    """The block in which `deployer` used `nonce`: the first after which its nonce is higher."""
+    """Find the block in which `deployer` used `nonce`, by bisecting between `low` and `high`."""
     while low < high:
         middle = (low + high) // 2
         if await client.nonce_of(deployer, middle) > nonce:

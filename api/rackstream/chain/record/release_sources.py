@@ -26,7 +26,7 @@ _OUTPUTS: Final = {"*": {"*": ["abi", "evm.bytecode", "evm.deployedBytecode", "m
 
 @dataclass(frozen=True)
 class ReleaseSources:
-    """The compiler's input for a release, and a version such as `0.8.37+commit.f401782d`."""
+    """The Solidity sources and settings of a release, with the compiler's full version."""
 
     compiler_version: str
     standard_input: Mapping[str, Any]
@@ -41,8 +41,7 @@ class ReleaseSources:
         return str(path)
 
     def input_of(self, contract: str) -> dict[str, Any]:
-        """The standard JSON input of one contract, without unrelated files for explorers to
-        show."""
+        """Build solc's standard JSON input for one contract and the files that it imports."""
         sources, settings = self.standard_input["sources"], self.standard_input["settings"]
         return _input_of([self.path_of(contract)], lambda path: sources[path]["content"], settings)
 
@@ -50,7 +49,7 @@ class ReleaseSources:
 def collect(
     root: Path, contracts: Iterable[str], compiler_version: str, settings: Mapping[str, Any]
 ) -> ReleaseSources:
-    """The files of these contracts in a checkout, with their imports. `settings` are solc's."""
+    """Collect these contracts' source files and imports from a checkout. `settings` are solc's."""
     paths = [
         path.relative_to(root).as_posix()
         for name in contracts
@@ -70,7 +69,7 @@ def save(sources: ReleaseSources, release: str) -> Path:
 
 @cache
 def load(release: str) -> ReleaseSources:
-    """The sources of a release that this version has."""
+    """Load a release's Solidity sources from the package."""
     document = json.loads(lzma.decompress(_file_of(release).read_bytes()))
     return ReleaseSources(document["compilerVersion"], document["input"])
 

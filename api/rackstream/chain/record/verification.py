@@ -26,7 +26,7 @@ _AT_A_TIME: Final = 4
 
 @dataclass(frozen=True)
 class Finding:
-    """A difference from the record, in the code, source, arguments, transaction or release."""
+    """One difference between the deployment record and the chain or the release."""
 
     key: str
     what: str
@@ -79,9 +79,9 @@ class HistoryMissing(Unavailable):
 
 
 async def verify(platform: Platform, source: Path | str, *, sources: bool = True) -> None:
-    """Raise RecordMismatch if anything differs, OtherLocalChain if no contract is there.
+    """Verify the deployment record against the chain. `source` names the record in errors.
 
-    `source` names the record in the message.
+    Raises RecordMismatch if anything differs, or OtherLocalChain if none of its contracts exists.
     """
     found = await findings(platform, sources=sources)
     if found and await is_of_another_local_chain(platform):
@@ -91,7 +91,7 @@ async def verify(platform: Platform, source: Path | str, *, sources: bool = True
 
 
 async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]:
-    """All differences from the record. Raises HistoryMissing.
+    """List all differences between the deployment record and the chain. Raises HistoryMissing.
 
     Checks for each contract:
 

@@ -27,7 +27,7 @@ act = same("act", consents.execute, asks=True, flags={"call_id": "--call"})
 @click.option("--on/--off", "is_on", default=None, required=True, help="Start or stop the sweep.")
 @loans.document_option
 async def sweep_cash(run: Run, is_on: bool, **options: Any) -> None:
-    """Have all income after running cost repay a loan, or end that."""
+    """Start or stop a cash sweep, in which all income after running cost repays a loan."""
     await (loans.start_sweep if is_on else loans.stop_sweep).call(run, **options)
 
 
@@ -40,7 +40,7 @@ async def sweep_cash(run: Run, is_on: bool, **options: Any) -> None:
 async def consent(
     run: Run, cluster_id: int, call_id: str | None, objects: bool, **changes: Any
 ) -> None:
-    """Agree or object to a call. Without one, list the pending calls."""
+    """Agree or object to a proposed change. Without options, list the pending proposals."""
     chosen = sum(value is not None for value in (call_id, *changes.values()))
     if chosen > 1:
         raise click.UsageError("choose one call: --call or one proposal")

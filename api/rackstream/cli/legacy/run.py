@@ -14,7 +14,7 @@ from rackstream.kit.cli.nouns import SETTINGS, Group
 
 
 def old_command(name: str) -> click.Command:
-    """The command `ape run NAME`."""
+    """Import and return the legacy command with this name."""
     module = import_module(f"rackstream.cli.legacy.{OLD_SPELLINGS[name].feature}")
     return cast(click.Command, getattr(module, name))
 

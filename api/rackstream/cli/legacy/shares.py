@@ -27,7 +27,7 @@ _from_option = click.option("--from", "owner", type=Wallet(), required=True, hel
 
 
 def _options_of(verb: Verb, *, without: str | None = None) -> Callable[[Action], Action]:
-    """`--cluster`, and the verb's own options."""
+    """Return a decorator that adds `--cluster` and the options of `verb` to a legacy command."""
 
     def add(action: Action) -> Action:
         kept = [copy(part) for part in verb.own if part.name not in ("cluster_id", without)]

@@ -48,7 +48,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
 def old(
     name: str, *, signer: str | None = None, check: Check = "code"
 ) -> Callable[[Action], click.Command]:
-    """Declare an old spelling with its own options. The function calls verbs with `Verb.call`."""
+    """Declare a legacy command with its own options. It calls current commands by `Verb.call`."""
 
     def declare(action: Action) -> click.Command:
         parameters = list(reversed(getattr(action, "__click_params__", [])))

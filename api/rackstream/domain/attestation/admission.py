@@ -41,7 +41,7 @@ NO_REPORT: Final = "its agent sent no report of its chip"
 
 
 class Verdict(NamedTuple):
-    """The result of one report. `refusal` is empty if the GPU is proven."""
+    """The result of verifying one GPU's attestation report. `refusal` is empty if it passed."""
 
     gpu_id: GpuId
     pdi: str
@@ -68,7 +68,7 @@ class Claim(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """The first and last epoch in which a cluster lists a GPU without a break."""
+    """The unbroken, inclusive range of epochs in which a cluster's manifest lists a GPU."""
 
     first: int
     last: int
@@ -79,7 +79,7 @@ Listings = Mapping[ClusterId, Mapping[GpuId, Listing]]
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """The result for some GPUs.
+    """Which of a cluster's GPUs count in an hour, and why the others do not.
 
     Attributes:
         unproven: The reason for each GPU in service that is not admitted.
@@ -99,8 +99,7 @@ def in_service(gpus: Roster, epoch: Epoch, agent: bytes | None = None) -> set[Gp
 
 
 def own_reports(proof: Proof, gpus: Roster) -> list[GpuReport]:
-    """The reports of GPUs that are in service under the proof's agent. Raises WrongAgent if there
-    is none."""
+    """Return the proof's reports for its agent's own GPUs. Raises WrongAgent if there are none."""
     own = in_service(gpus, proof.epoch, address_bytes(proof.agent))
     reports = [report for report in proof.reports if gpu_id_of(report.gpu) in own]
     if not reports:
@@ -209,7 +208,7 @@ def admit(
 
 
 def relisted(before: Mapping[GpuId, Listing], gpus: Roster, epoch: int) -> dict[GpuId, Listing]:
-    """Update a cluster's listings for the manifest `gpus`, which is in force from `epoch` on."""
+    """Update each GPU's range of listed epochs, for a manifest that takes effect in `epoch`."""
     listings = {}
     for _, gpu_id, from_ms, until_ms, _ in gpus:
         first = max(from_ms // EPOCH_MS, epoch)

@@ -55,8 +55,8 @@ def name_with_pdi(uuid: str, pdi: int) -> str:
 
 
 def required_family(gpu_model: str, schedule: RuleSchedule, epoch: Epoch) -> str | None:
-    """The family of the chips that must sign in `epoch`; None if the cluster's GPUs count without
-    proofs. `gpu_model` is that of the epoch's specification."""
+    """Return the chip family that must sign in `epoch`, or None if no proofs are required.
+    `gpu_model` comes from that epoch's specification."""
     return split_name(gpu_model).family if schedule.rules_at(epoch).needs_proofs else None
 
 

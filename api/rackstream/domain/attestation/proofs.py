@@ -68,9 +68,7 @@ class TooFewChallenges(InvalidInput):
 
 
 def challenge(domain: Eip712Domain, epoch: Epoch) -> TypedMessage:
-    """Return the message that a reporter signs once `epoch` has begun. `domain`: from
-    `agent_domain`.
-    """
+    """Build the message that a reporter signs once `epoch` has begun. Pass an `agent_domain`."""
     return TypedMessage(domain, "Challenge", (("epoch", "uint32"),), (epoch,))
 
 
@@ -79,7 +77,7 @@ def challenges_needed(reporters: int) -> int:
 
 
 class GpuReport(NamedTuple):
-    """A GPU's name as in the manifest, and its chip's answer."""
+    """A GPU's name in the manifest, and its chip's attestation report."""
 
     gpu: str
     evidence: Evidence
@@ -87,7 +85,7 @@ class GpuReport(NamedTuple):
 
 @dataclass(frozen=True)
 class Proof:
-    """One agent's reports for an epoch. The methods take the `domain` from `agent_domain`."""
+    """One agent's GPU attestation reports for an epoch. Its methods take an `agent_domain`."""
 
     cluster_id: ClusterId
     agent: Address

@@ -92,12 +92,12 @@ class Chip:
 
 
 def roots_of(chain_id: int) -> tuple[bytes, ...]:
-    """The keys that may certify the chips of a chain's clusters."""
+    """Return the root keys that are trusted to certify chips on this chain."""
     return (NVIDIA_ROOT, SIMULATED_ROOT) if chain_id == LOCAL_CHAIN_ID else (NVIDIA_ROOT,)
 
 
 def verify(evidence: Evidence, nonce: bytes, roots: tuple[bytes, ...] = (NVIDIA_ROOT,)) -> Chip:
-    """The chip that signed `nonce`. Raises ReportRefused."""
+    """Verify that a certified chip signed `nonce`, and return the chip. Raises ReportRefused."""
     chip = certified_chip(evidence.certificates, roots)
     check_report(evidence.report, nonce, chip.key)
     return chip
@@ -138,7 +138,7 @@ def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
 
 
 def nonce_of(report: bytes) -> bytes:
-    """The nonce that a well-formed report claims to answer. Raises ReportRefused."""
+    """Check a report's format and extract its nonce. Raises ReportRefused."""
     if len(report) > MAX_REPORT_BYTES:
         raise _oversized("the report", len(report), MAX_REPORT_BYTES)
     response = report[_REQUEST_BYTES:]

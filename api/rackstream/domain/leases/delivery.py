@@ -23,7 +23,7 @@ from rackstream.types import EPOCH_SECONDS, Epoch, GpuId
 
 
 def assign_gpus(leases: Iterable[GpuLease], epoch: Epoch) -> dict[int, frozenset[GpuId]]:
-    """The GPUs that count for each placed lease of one cluster in an hour, by lease id."""
+    """Assign a cluster's GPUs to its leases for one hour. Returns the GPUs by lease id."""
     taken: set[GpuId] = set()
     assigned = {}
     for lease in sorted(leases, key=attrgetter("lease_id")):
@@ -37,7 +37,8 @@ def assign_gpus(leases: Iterable[GpuLease], epoch: Epoch) -> dict[int, frozenset
 def available_ms_by_gpu(
     gpus: GpuSet, epoch: Epoch, samples: Iterable[Sample], gpu_rule: MeasureGpu
 ) -> dict[GpuId, int]:
-    """The available milliseconds of the registered GPUs that have samples, in any order."""
+    """Compute how long each registered GPU was available in `epoch`. GPUs without samples are
+    omitted. The samples may be in any order."""
     window = epoch_window_ms(epoch)
     return {
         gpu.gpu_id: gpu_rule(gpu, its_samples, *window).available_ms
@@ -49,7 +50,7 @@ def available_ms_by_gpu(
 def missing_gpu_seconds_up(
     leases: Iterable[GpuLease], epoch: Epoch, available_ms: Mapping[GpuId, int]
 ) -> dict[int, int]:
-    """Return the GPU seconds that each of a cluster's running leases lacked in an hour, by id."""
+    """Compute the undelivered GPU seconds of each running lease in an hour, by lease id."""
     running = [lease for lease in leases if lease.covers(epoch)]
     assigned = assign_gpus(running, epoch)
     return {

@@ -18,7 +18,7 @@ class LeasePhase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The GPUs that serve a lease from an hour on. `host` is printable, but not validated."""
+    """The GPUs that serve a lease from `from_epoch` on. `host` is untrusted, printable text."""
 
     from_epoch: Epoch
     gpu_ids: frozenset[GpuId]
@@ -27,8 +27,11 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class LeaseSettlement:
-    """The division of some hours' rent between cluster and lessee. `is_stated` is false if the
-    hours were overdue and were settled without a statement of the reporters."""
+    """How the rent for a range of hours was divided between cluster and lessee.
+
+    `is_stated` is false if the hours were overdue and were settled without the reporters'
+    statement.
+    """
 
     holder: Address
     from_epoch: Epoch
@@ -51,7 +54,7 @@ class EarlyEnd:
 
 @dataclass(frozen=True, slots=True)
 class GpuLease:
-    """A lease at a block.
+    """The state of a lease at one block.
 
     Attributes:
         lessee: The account that rented it; `holder` has it now.
@@ -104,7 +107,7 @@ class GpuLease:
         return at_end + sum(part.earned_usd6 for part in self.settlements)
 
     def rent_from_usd6(self, epoch: int) -> int:
-        """The rent of its hours from `epoch` on."""
+        """Return the rent for the lease's hours from `epoch` on."""
         hours = max(self.until_epoch - max(epoch, self.from_epoch), 0)
         return self.gpus * self.price_usd6_per_gpu_hour * hours
 
@@ -127,7 +130,7 @@ class GpuLease:
         return LeasePhase.RUNNING if self.covers(epoch) else LeasePhase.OVER
 
     def placement_in(self, epoch: Epoch) -> Placement | None:
-        """The placement that serves an hour; None if there is none, or outside the lease."""
+        """Return the GPUs and host that serve the lease in `epoch`, or None."""
         if not self.covers(epoch):
             return None
         return next(

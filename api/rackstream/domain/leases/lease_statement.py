@@ -17,12 +17,12 @@ _FIELDS: Final = (
 
 
 def leases_domain(chain_id: int, leases: Address) -> Eip712Domain:
-    """The domain of statements; equals that of the Leases contract."""
+    """Return the EIP-712 domain of the Leases contract, in which statements are signed."""
     return Eip712Domain("Rackstream Leases", "1", chain_id, leases)
 
 
 class LeaseStatement(NamedTuple):
-    """The GPU time that a lease lacked in the hours [from_epoch, until_epoch)."""
+    """States how much rented GPU time was not delivered in the hours [from_epoch, until_epoch)."""
 
     lease_id: int
     from_epoch: Epoch

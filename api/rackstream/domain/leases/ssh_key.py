@@ -48,7 +48,7 @@ class SshKey:
 
 
 def parse_ssh_key(text: bytes) -> SshKey:
-    """The key in a line of OpenSSH's `.pub` format. Raises subclasses of InvalidInput."""
+    """Parse a public key in OpenSSH's `.pub` format. Raises InvalidInput."""
     if b"PRIVATE KEY" in text or text.startswith(b"PuTTY-User-Key-File"):
         raise InvalidInput("this is a private key; the public key's file name ends in .pub")
     if b"BEGIN SSH2 PUBLIC KEY" in text:

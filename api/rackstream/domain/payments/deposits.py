@@ -1,5 +1,7 @@
-"""Signed deposits to InferencePayments: an EIP-3009 authorisation whose nonce is bound to the payer
-that it credits. Anyone may submit it, and nobody can redirect it to another payer.
+"""Signed deposits to InferencePayments.
+
+A deposit is an EIP-3009 authorisation whose nonce commits to the payer to be credited. Anyone may
+submit it, and nobody can redirect it to another payer.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ def receive_message(
     valid_before: int,
     nonce: Digest,
 ) -> TypedMessage:
-    """The message by which `owner` lets only the contract `payments` take the amount."""
+    """Build the EIP-3009 message that lets only the contract `payments` pull `owner`'s money."""
     values = owner, payments, amount_usd6, valid_after, valid_before, nonce
     return TypedMessage(stablecoin, "ReceiveWithAuthorization", _FIELDS, values)
 

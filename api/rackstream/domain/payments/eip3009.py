@@ -41,7 +41,7 @@ MAX_TIME: Final = 2**40 - 1
 MAX_SIGNATURE_BYTES: Final = 2_048
 
 _MAX_WRAPPED_BYTES: Final = 6_144
-"""The maximum size of a signature with the call that deploys its account. It must fit a header."""
+"""The maximum size of an ERC-6492 signature, which must fit into an HTTP header."""
 
 _FIELDS: Final = (
     ("from", "address"),
@@ -55,9 +55,7 @@ _FIELDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Authorization:
-    """A transfer that a payer authorises. `valid_after` and `valid_before` are Unix seconds, both
-    exclusive.
-    """
+    """An EIP-3009 transfer authorisation. The validity limits are exclusive Unix seconds."""
 
     payer: Address
     to: Address
@@ -87,8 +85,8 @@ class Authorization:
 
     @property
     def unused_hash(self) -> Digest:
-        """The hash that stands in for a receipt if nothing was served. The payer cannot make it
-        collide with any receipt's hash."""
+        """The hash that replaces the receipt's hash if the payment bought nothing. The payer cannot
+        make it collide with any receipt's hash."""
         return unused_hash_of(self.payer, self.nonce)
 
 
@@ -157,7 +155,7 @@ class ExactPayment:
         }
 
     def packed(self) -> bytes:
-        """The settler's packed format. Raises OutOfRange if a value does not fit."""
+        """Encode the payment for X402Settler. Raises OutOfRange if a value does not fit."""
         auth = self.authorization
         _require("value", auth.value, MAX_VALUE_USD6)
         _require("validAfter", auth.valid_after, MAX_TIME)
@@ -179,7 +177,7 @@ def credit_words(unused: Iterable[int]) -> list[int]:
 
 
 def batch_id(gateway: Address, work: Work, entries: Sequence[int]) -> Digest:
-    """The settler's id of a batch that was settled before its usage was known."""
+    """Compute X402Settler's id for a batch that was settled before its usage was known."""
     return keccak256(
         address_word(gateway)
         + word(work.cluster_id)

@@ -64,7 +64,7 @@ class Evaluation:
 
 @dataclass(frozen=True, slots=True)
 class ModelStatement:
-    """A model owner's statement.
+    """An owner's description of a registered model: weights, licence, training data, evaluations.
 
     Attributes:
         name, owner: Identify the registered model.
@@ -88,7 +88,6 @@ class ModelStatement:
 
     @property
     def model_id(self) -> Digest:
-        """The model's id in the ModelRegistry."""
         return model_id_of(self.owner, self.name)
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
@@ -154,10 +153,9 @@ class SignedModelStatement:
     signature: Signature = field(repr=False)
 
     def verify(self, domain: Eip712Domain, owner: Address, registered_weights: Digest) -> None:
-        """Check the statement against the model's entry in the ModelRegistry: `owner` and the hash
-        of its weights, zero if there is none.
+        """Check the signature, and that owner and weights match the model's ModelRegistry entry.
 
-        Raises BadSignature or Incoherent.
+        `registered_weights` is zero if no hash is registered. Raises BadSignature or Incoherent.
         """
         stated = self.statement
         if stated.owner != owner:
@@ -177,7 +175,7 @@ class SignedModelStatement:
             )
 
     def require_signed(self, domain: Eip712Domain) -> None:
-        """Check that the owner whom the statement names signed it. Raises BadSignature."""
+        """Check that the statement is signed by its `owner`. Raises BadSignature."""
         require_signer(self.statement.message(domain).digest, self.signature, self.statement.owner)
 
     def to_json(self) -> dict[str, Any]:

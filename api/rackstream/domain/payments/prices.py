@@ -54,7 +54,7 @@ def gateway_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
 
 @lru_cache(maxsize=1_024)
 def model_hash(model: str) -> Digest:
-    """A model's name in signed messages: keccak256 of its UTF-8 text."""
+    """Hash a model's name for use in signed messages."""
     return keccak256(model.encode())
 
 
@@ -152,7 +152,7 @@ class Quote:
 
 @dataclass(frozen=True, slots=True)
 class SignedQuote:
-    """A quote with the signature of `operator`, whose role must be checked on chain."""
+    """A quote with its operator's signature. The caller must check the operator's role on chain."""
 
     quote: Quote
     operator: Address

@@ -38,8 +38,10 @@ _X402_PREFIX: Final = "x402-"
 
 
 class BatchKind(StrEnum):
-    """The kind of payments in a batch. It determines the event that has its root:
-    `VouchersCollected` of InferencePayments, or `Settled` or `Allocated` of X402Settler.
+    """The kind of payments in a batch.
+
+    It determines which event holds the batch's Merkle root: `VouchersCollected` of
+    InferencePayments, or `Settled` or `Allocated` of X402Settler.
     """
 
     VOUCHERS = "vouchers"
@@ -59,7 +61,7 @@ def parse_batch_id(text: object) -> tuple[BatchKind, int]:
 
 @dataclass(frozen=True, slots=True)
 class BatchSummary:
-    """A batch without its leaves.
+    """A gateway's batch of collected payments, without the hashes of its receipts.
 
     Attributes:
         root: The Merkle root on chain. A batch that only collects the unpaid rest of earlier
@@ -126,13 +128,13 @@ class BatchSummary:
 
 @dataclass(frozen=True, slots=True)
 class PublishedBatch:
-    """A batch with the leaves under its root, in ascending order."""
+    """A batch of payments with its receipts' hashes (the Merkle leaves), in ascending order."""
 
     summary: BatchSummary
     leaves: Sequence[Digest]
 
     def require_root(self) -> None:
-        """Check that the leaves have the batch's root. Raises Incoherent."""
+        """Check that the leaves hash to the batch's Merkle root. Raises Incoherent."""
         computed = receipts_root(self.leaves)
         if computed != self.summary.root:
             raise Incoherent(
@@ -147,9 +149,7 @@ class PublishedBatch:
 
     @classmethod
     def from_json(cls, data: object) -> PublishedBatch:
-        """Parse a batch with its leaves, whose root is not checked. Raises Malformed, OutOfRange or
-        Incoherent.
-        """
+        """Parse a batch with its leaves, without checking the root. Raises InvalidInput."""
         summary = BatchSummary.from_json(data)
         assert isinstance(data, Mapping)
         leaves = data.get("leaves")
@@ -165,7 +165,7 @@ class PublishedBatch:
 
 
 def receipts_root(leaves: Iterable[Digest]) -> Digest:
-    """The root that a batch with these leaves has on chain. Their order does not matter."""
+    """Compute the Merkle root of a batch's receipt hashes. Their order does not matter."""
     return merkle_root(leaves)
 
 
@@ -173,18 +173,18 @@ def receipts_root(leaves: Iterable[Digest]) -> Digest:
 
 
 def encode_start(summary: BatchSummary) -> bytes:
-    """The JSON up to the first leaf."""
+    """Encode a batch's JSON up to its first leaf."""
     return json.dumps(summary.to_json()).removesuffix("}").encode() + b', "leaves": ['
 
 
 def encode_leaves(leaves: Iterable[Digest], *, is_first: bool) -> bytes:
-    """Encode some leaves. `is_first` means that none were encoded before."""
+    """Encode the next leaves of a batch's JSON. `is_first` means that no leaf precedes them."""
     text = ", ".join(f'"{to_hex(leaf)}"' for leaf in leaves)
     return (text if is_first or not text else f", {text}").encode()
 
 
 def encoded_length(summary: BatchSummary) -> int:
-    """The size of the whole JSON in bytes, with as many leaves as the summary says."""
+    """Compute the size in bytes of a batch's whole JSON, including its leaves."""
     leaves = summary.leaf_count * (_ENCODED_LEAF_BYTES + 2) - 2 if summary.leaf_count else 0
     return len(encode_start(summary)) + leaves + len(ENCODED_END)
 

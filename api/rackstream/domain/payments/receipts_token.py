@@ -81,7 +81,6 @@ class ReceiptsToken:
         return PREFIX + urlsafe_b64encode(content).decode().rstrip("=")
 
     def digest(self, domain: Eip712Domain, gateway: Address) -> Digest:
-        """Return the digest that was signed."""
         return receipts_request(domain, self.payer, gateway, self.expires_at).digest
 
     def require_current(self, now: int) -> None:
@@ -95,7 +94,7 @@ class ReceiptsToken:
             )
 
     def require_signed(self, domain: Eip712Domain, gateway: Address) -> None:
-        """Check the signature of a private key. Raises BadApiKey."""
+        """Check that the private key of `key` signed the token. Raises BadApiKey."""
         try:
             require_signer(self.digest(domain, gateway), self.signature, self.key)
         except BadSignature as error:

@@ -24,7 +24,7 @@ def refund_nonce(payer: Address, receipt_hash: Digest) -> Digest:
 
 @dataclass(frozen=True, slots=True)
 class RefundAuthorization:
-    """Authorises a refund, in 10⁻⁶ dollars; valid immediately and until VALID_BEFORE."""
+    """Authorises a refund from a gateway to a payer for one receipt. It never expires."""
 
     gateway: Address
     payer: Address

@@ -25,7 +25,7 @@ _FILE: Final = re.compile(r"^FROM .*\bsha256[-:]([0-9a-f]{64})$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class ReportedWeights:
-    """A file's SHA-256 in hex digits, or a revision."""
+    """Identifies a model server's loaded weights: a file's SHA-256 in hex, or a revision."""
 
     kind: Literal["file", "revision"]
     digest: str
@@ -42,7 +42,7 @@ class ReportedWeights:
 
     @classmethod
     def from_answer(cls, answer: object) -> Self | None:
-        """The weights in a server's answer to `/api/show` or `/info`; None if it names none."""
+        """Parse a model server's `/api/show` or `/info` response; None if it names no weights."""
         if not isinstance(answer, Mapping):
             return None
         if file := _FILE.search(str(answer.get("modelfile", ""))):

@@ -14,8 +14,9 @@ DEFAULT_DAYS: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class Spending:
-    """The sums of one key's receipts for one model on one day (UTC), such as `2030-01-31`. x402
-    payments have the zero address as their key.
+    """One key's total spending on one model in one day.
+
+    `day` is a UTC date such as `2030-01-31`. x402 payments have the zero address as their key.
     """
 
     day: str

@@ -41,9 +41,9 @@ def count_chat_tokens(contents: Iterable[str]) -> int:
 
 
 def prose(text: str) -> str:
-    """A text without Markdown tables, with one line per paragraph and single spaces between words.
+    """Normalise a text: drop Markdown tables, put each paragraph on one line, collapse spaces.
 
-    Raises InvalidInput if it contains no word.
+    Raises InvalidInput if the text contains no word.
     """
     lines = (" ".join(part.split()) for part in _PARAGRAPH.split(_TABLE_ROW.sub("", text)))
     kept = "".join(f"{line}\n" for line in lines if line)
@@ -68,7 +68,7 @@ class PromptSource:
         return cls(tuple(tokenize(prose(text))))
 
     def prompt(self, number: int, tokens: int) -> str:
-        """Prompt `number` (0 or more) with exactly `tokens` tokens.
+        """Cut a prompt of exactly `tokens` tokens. `number` (0 or more) selects where it starts.
 
         Raises OutOfRange if `tokens` is not 1 to MAX_PROMPT_TOKENS.
         """

@@ -1,5 +1,6 @@
-"""Decodes a collected batch of vouchers (`contracts/payments/VoucherBatch.sol`): how much each
-voucher paid for each work, from the transaction's calldata and events.
+"""Decodes a collected batch of vouchers (`contracts/payments/VoucherBatch.sol`).
+
+The calldata and events show how much each voucher paid for each work (cluster and model).
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ _BY_CONTRACT: Final = 0x80
 
 
 def payments_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
-    """The domain of vouchers, locks and sessions; equals InferencePayments'."""
+    """Return the EIP-712 domain of InferencePayments, for vouchers, locks and sessions."""
     return Eip712Domain("Rackstream InferencePayments", "1", chain_id, inference_payments)
 
 
@@ -171,7 +171,7 @@ class Voucher:
         )
 
     def payload(self) -> dict[str, Any]:
-        """The voucher's fields in a payment's JSON, which contains the gateway elsewhere."""
+        """Encode the voucher for a payment's JSON. The gateway is omitted: the payment names it."""
         return {
             "payer": self.payer,
             "key": self.key,
@@ -244,7 +244,7 @@ class Lock:
         )
 
     def payload(self) -> dict[str, Any]:
-        """The lock's fields in a payment's JSON, which also contains the channel's voucher."""
+        """Encode the lock for a payment's JSON, without the fields that the voucher has too."""
         return {
             "coverUsd6": str(self.cover_usd6),
             "until": self.until,
@@ -280,7 +280,7 @@ Allocation = int | Split
 
 
 def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:
-    """Pack a voucher that a key signed, for `collect`.
+    """Encode a voucher signed by a private key, for `InferencePayments.collect`.
 
     Raises:
         BadSignature: The signature cannot be packed: wrong length, v not 27 or 28, or s too large.
@@ -297,7 +297,7 @@ def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:
 def pack_account_voucher(
     payer: Address, cumulative_usd6: int, signature: bytes, allocation: Allocation
 ) -> bytes:
-    """Pack a voucher of a contract account, which validates `signature` itself, for `collect`.
+    """Encode a contract account's voucher (ERC-1271), for `InferencePayments.collect`.
 
     Raises:
         Oversized: The signature is longer than MAX_ACCOUNT_SIGNATURE_BYTES.

@@ -1,4 +1,4 @@
-"""A work is the cluster and registered model that earn income, as in `contracts/types/Work.sol`."""
+"""Identifies what a payment is for: a cluster and a model. Mirrors `contracts/types/Work.sol`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NO_MODEL: Final = Digest(bytes(32))
 
 
 class Work(NamedTuple):
-    """A cluster and a registered model. Sorts by cluster, then model, as a collection requires."""
+    """The cluster and model that a payment is for. Sorts as the contract requires."""
 
     cluster_id: ClusterId
     model_id: Digest = NO_MODEL

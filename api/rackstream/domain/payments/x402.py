@@ -90,7 +90,7 @@ def chain_id_of(network: str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """One way to pay for a request (x402: payment requirements).
+    """One way to pay for a request. x402 calls this "payment requirements".
 
     Attributes:
         network: The chain's CAIP-2 name.
@@ -108,7 +108,7 @@ class Offer:
     extra: Mapping[str, Any] = field(default_factory=dict)
 
     def is_accepted_by(self, accepted: Offer) -> bool:
-        """Whether a payment accepted this offer. The payer may add fields to `extra`."""
+        """Whether a payment's copy of the offer matches this one. It may have more in `extra`."""
         return self._terms == accepted._terms and all(
             name in accepted.extra and accepted.extra[name] == value
             for name, value in self.extra.items()
@@ -197,7 +197,7 @@ class PaymentRequired:
 
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """A client's payment for a request (x402: payment payload). Nothing is verified.
+    """A client's unverified payment for a request. x402 calls this a "payment payload".
 
     Attributes:
         accepted: The offer that the client accepted, as it claims.
@@ -250,7 +250,7 @@ def _identifier(payment: Mapping[str, Any]) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class PaymentResponse:
-    """The result of a payment (x402: settle response).
+    """The result of a payment. x402 calls this a "settle response".
 
     Attributes:
         transaction: The hash of the transaction that settles it; empty if there is none, as for a

@@ -43,7 +43,7 @@ class ExactBatch:
         )
 
     def index_of(self, auth: Authorization) -> int | None:
-        """A payment's position; None if it is not in the batch with its full amount."""
+        """Return a payment's position in the batch; None unless it was settled in full."""
         wanted = SettledPayment(auth.payer, auth.value, int.from_bytes(auth.nonce))
         return self.payments.index(wanted) if wanted in self.payments else None
 
@@ -62,12 +62,13 @@ class ExactBatch:
         return amounts[places.index(place)] if len(amounts) == len(places) else None
 
     def credit_in(self, place: int, credits: Sequence[int]) -> int:
-        """Like `credit_at`, but from the settler's calldata: a position and an amount per word."""
+        """Return the credit for the payment at index `place`, from the settler's calldata. Each
+        word of `credits` holds an index and an amount."""
         self._paid_at(place)
         return sum(word & _CREDIT for word in credits if word >> 64 == place)
 
     def income_by_payer(self, words: Sequence[int]) -> dict[Address, int]:
-        """Each payer's payments minus its credits, from the words of Credited.
+        """Sum each payer's payments, minus the credits in the `words` of the Credited event.
 
         Raises Incoherent if a payer was credited more than it had paid.
         """

@@ -1,4 +1,4 @@
-"""A facility's debt, recomputed from what it lent and what it was paid."""
+"""Recomputes a loan's debt from its payouts and repayments."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class DebtReplay:
         self._now = to
 
     def repay(self, amount: int) -> int:
-        """Pay interest first, then principal. Returns the interest."""
+        """Repay interest first, then principal. Returns the interest paid."""
         interest = min(amount, self.interest_up - self._repaid_interest)
         self._repaid_interest += interest
         self.principal -= amount - interest

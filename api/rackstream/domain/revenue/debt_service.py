@@ -32,7 +32,7 @@ class Instalment:
 
 @dataclass(frozen=True, slots=True)
 class DebtService:
-    """The payments that one loan requires. `table` starts at the Unix second `starts_at`."""
+    """A loan's repayment schedule. The repayment `table` starts at the Unix second `starts_at`."""
 
     lent_usd6: int
     rate_bps: int
@@ -40,7 +40,7 @@ class DebtService:
     table: tuple[int, ...]
 
     def scheduled_down(self, second: int) -> int:
-        """The principal that may be outstanding, as `scheduledUsd6` of the contract."""
+        """Return the most principal that may be outstanding at `second`, rounded down."""
         return self.lent_usd6 * self._scaled_principal(second) // (BPS * PERIOD_SECONDS)
 
     def instalments(self) -> tuple[Instalment, ...]:
@@ -61,14 +61,13 @@ class DebtService:
         return max(left[0], -(-sum(left) // len(left))) if left else 0
 
     def cure_up(self, debt_usd6: int, now: int, grace: int, lasting: int) -> int:
-        """The payment that keeps the loan out of default for `lasting` seconds."""
+        """Compute the payment that keeps the loan out of default for the next `lasting` seconds."""
         allowed = self.scheduled_down(now + lasting - grace)
         allowed += interest_up(allowed, self.rate_bps, grace)
         return max(debt_usd6 + interest_up(debt_usd6, self.rate_bps, lasting) - allowed, 0)
 
     def late_seconds(self, debt_usd6: int, now: int) -> int:
-        """How far the loan is behind its table, in seconds. Beyond its grace period, it is in
-        default."""
+        """Compute how far the loan is behind schedule. Beyond the grace period, it defaults."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
         low, high = 0, now
@@ -106,7 +105,7 @@ class DebtService:
 
 
 def interest_up(principal_usd6: int, rate_bps: int, seconds: int) -> int:
-    """The interest on a principal that stays the same."""
+    """Compute simple interest on a constant principal, rounded up."""
     return -(-principal_usd6 * rate_bps * seconds // _INTEREST_SCALE)
 
 
@@ -117,7 +116,7 @@ def coverage_down(for_debt_usd6: int, due_usd6: int) -> int | None:
 
 
 def loan_to_value_up(debt_usd6: int, value_usd6: int) -> int | None:
-    """All debt ÷ value of the accepted GPUs, in 1/10,000. None if they have no value."""
+    """Divide the debt by the hardware's value, in basis points. None if the value is zero."""
     return -(-debt_usd6 * BPS // value_usd6) if value_usd6 else None
 
 
@@ -137,5 +136,5 @@ def first_floor_up(book_usd6: int, price_usd6: int) -> int:
 
 
 def next_floor_up(floor_usd6: int) -> int:
-    """The floor after an auction that failed."""
+    """Compute the minimum bid after a failed auction: a quarter less than before."""
     return floor_usd6 - floor_usd6 // 4

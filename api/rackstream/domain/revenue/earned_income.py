@@ -24,7 +24,7 @@ _RATE_BITS: Final = 52
 
 @dataclass(slots=True)
 class IncomeIndex:
-    """The income of one share unit since the start. Times are Unix seconds and never decrease."""
+    """Tracks the cumulative income per share unit. Times are Unix seconds and never decrease."""
 
     supply: int = 0
     index: int = 0
@@ -44,7 +44,7 @@ class IncomeIndex:
         return self.index + self._total(streamed) // self.supply
 
     def fund(self, now: int, amount_usd6: int) -> None:
-        """Stream an amount from `now` on, for a day and up to four hours."""
+        """Start streaming an amount to the holders. It takes 24 to 28 hours from `now`."""
         self._advance(now)
         start = self.checkpoint
         end = -(-(start + STREAM_SECONDS) // BOUNDARY_SECONDS) * BOUNDARY_SECONDS

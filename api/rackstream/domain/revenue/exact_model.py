@@ -34,7 +34,8 @@ def _up(amount: int, divisor: int) -> int:
 
 @dataclass
 class DividedMoney:
-    """Money divided among units, in 2⁻⁷² × 10⁻⁶ dollars per unit. The remainder is carried over."""
+    """Divides money evenly among units, such as shares. `index` is the total per unit, in 2⁻⁷² ×
+    10⁻⁶ dollars. The rounding remainder is carried over."""
 
     units: int
     index: int = 0
@@ -52,7 +53,7 @@ class DividedMoney:
 
 @dataclass
 class LoanModel:
-    """The model of one loan. Interest has been accrued up to the Unix second `until`.
+    """Models one loan's interest and repayments. Interest is accrued up to the Unix second `until`.
 
     Attributes:
         prepaid: The amount repaid outside the waterfall. For a loan that began before the model, it
@@ -83,12 +84,12 @@ class LoanModel:
         return _up(scaled, INTEREST_SCALE)
 
     def due(self, now: int) -> int:
-        """The total that has fallen due to this loan from the waterfall so far."""
+        """Return the total that the waterfall should have paid to this loan by `now`."""
         may_stand = 0 if self.is_swept or self.is_called else self.service.scheduled_down(now)
         return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
 
     def owed(self, now: int) -> int:
-        """Interest and principal that were not booked as paid."""
+        """Return the outstanding principal and interest. Payments count only after `book`."""
         return self.interest_at(now) + self.service.lent_usd6 - self.booked - self.prepaid
 
     def is_in_default(self, now: int) -> bool:
@@ -119,7 +120,8 @@ class LoanModel:
 
 @dataclass
 class LifeModel:
-    """Models a live cluster's money. Report each hour after it ends, and before `distribute`."""
+    """Models how a live cluster's income is divided. Call `report` for the hours that have ended
+    before calling `distribute`."""
 
     terms: CostTerms
     starts_at: int
@@ -128,7 +130,8 @@ class LifeModel:
     """The holders' shares, in 10⁻⁶ of a share."""
     loans: list[LoanModel] = field(default_factory=list)
     cushion_usd6: int = 0
-    """Target of a reserve for operating cost and debt service, which no contract has."""
+    """The target of an optional reserve for operating cost and debt service. Only the model has
+    it."""
     hours: int = 0
     energy_wh: int = 0
     available_gpu_seconds: int = 0
@@ -199,7 +202,7 @@ class LifeModel:
         self.received += amount
 
     def distribute(self, now: int) -> None:
-        """Pay each level its due, by seniority. The holders get the rest."""
+        """Distribute the income: operator first, then lenders, reserve and holders."""
         has_ended = self.last_hour is not None and self.hours >= self.last_hour
         if has_ended:
             self.reserve = 0
@@ -220,14 +223,13 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Credit the holders at once. This is safe because callers read their income only after the
-        stream has ended."""
+        """Credit the holders at once: callers read the income only after the stream has ended."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
 
     def sweep(self, is_on: bool, now: int) -> None:
-        """Turn the cash sweep on or off. Only the most junior unpaid loan can sweep."""
+        """Turn early repayment from spare income on or off for the most junior unpaid loan."""
         last = next((loan for loan in reversed(self.loans) if loan.owed(now)), None)
         for loan in self.loans:
             loan.is_swept = is_on and loan is last
@@ -241,8 +243,7 @@ class LifeModel:
         return amount
 
     def give_back(self, now: int) -> None:
-        """Pay the shortfall of operator and lenders from the cushion, before the next
-        distribution."""
+        """Release money from the cushion to cover what operator and lenders are still due."""
         self.cushion_returned += min(
             self.cushion - self.cushion_returned, sum(self.short_usd6(now))
         )
@@ -252,7 +253,7 @@ class LifeModel:
         return self.stream.of(self.holdings[number])
 
     def proceeds_usd6(self, number: int) -> int:
-        """A holder's part of the GPUs' sale."""
+        """Return a holder's part of the proceeds from selling the GPUs."""
         return self.proceeds.of(self.holdings[number])
 
     # -------------------------------------------------------------- the end
@@ -277,7 +278,7 @@ class LifeModel:
 
 
 class Month(NamedTuple):
-    """The GPUs' work between two paydays. `energy_wh` is per hour. The amounts earned and paid
+    """One month's operation of a cluster. `energy_wh` is per hour. The amounts earned and paid
     differ if customers pay rent in advance."""
 
     hours: int
@@ -287,7 +288,7 @@ class Month(NamedTuple):
 
 
 class Payday(NamedTuple):
-    """The division of a month's income.
+    """How one month's income was divided among operator, lenders, reserve and holders.
 
     Attributes:
         coverage_bps: The month's DSCR; None without a payment due.
@@ -306,9 +307,9 @@ class Payday(NamedTuple):
 def paydays(
     model: LifeModel, months: Iterable[Month], sweep_below_bps: int = 0
 ) -> Iterator[Payday]:
-    """Run the model from its last reported hour on, with a distribution after each month.
+    """Run the model month by month, and yield each month's distribution.
 
-    With `sweep_below_bps`, a loan sweeps cash after each month with a lower coverage.
+    After a month whose debt coverage is below `sweep_below_bps`, spare income repays debt early.
     """
     for month in months:
         since = model.starts_at + model.hours * HOUR

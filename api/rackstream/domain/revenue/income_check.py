@@ -49,7 +49,7 @@ class Basis(StrEnum):
 
 
 class Yardstick(NamedTuple):
-    """The benchmark for income: a busy GPU-hour's rent on day `since`, and its yearly change."""
+    """The expected rent of a busy GPU-hour on day `since`, and its change per year."""
 
     basis: Basis
     rent_usd6: int
@@ -63,7 +63,8 @@ class Yardstick(NamedTuple):
 
 
 class Day(NamedTuple):
-    """A day in UTC, counted from 1970. Its busy time includes time falsely reported as idle."""
+    """A cluster's busy GPU time and income on one UTC day, numbered from 1970. The busy time
+    includes `hidden_gpu_seconds`, which were falsely reported as idle."""
 
     number: int
     busy_gpu_seconds: int
@@ -74,7 +75,7 @@ class Day(NamedTuple):
 
 @dataclass(frozen=True)
 class IncomeCheck:
-    """The result, and the sums of the compared `days`. Without such days, the sums are 0.
+    """The result of comparing received with expected income. The sums cover `days`.
 
     Attributes:
         age_days: The days since the cluster went live.
@@ -107,8 +108,10 @@ class IncomeCheck:
 def income_days(
     first: Epoch, now: Epoch, hours: Iterable[MeteredHour], payments: Iterable[Payment]
 ) -> list[Day]:
-    """List today and the HISTORY_DAYS before it, oldest first. The cluster went live in the epoch
-    `first`. `payments` must come from unrelated payers only."""
+    """Sum busy time and income for today and each of the HISTORY_DAYS before, oldest first.
+
+    The cluster went live in the epoch `first`. `payments` must come from unrelated payers only.
+    """
     known = range(max(first // 24, now // 24 - HISTORY_DAYS), now // 24 + 1)
     metered: defaultdict[int, list[MeteredHour]] = defaultdict(list)
     for hour in hours:
@@ -132,7 +135,7 @@ def income_days(
 
 
 def _days_of(payment: Payment, first: Epoch) -> range:
-    """The days that a payment is for. Outside income without a period covers the 30 days before."""
+    """Return the days that a payment covers. Outside income without a period covers 30 days."""
     stop = payment.epoch // 24 + 1
     start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
@@ -141,8 +144,11 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 
 
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
-    """Compare the income in `days` with `yardstick`, or else with the month before. That fallback
-    can reveal a fall in income, but the earlier month may itself have been too low."""
+    """Check whether the income in `days` is as high as `yardstick` predicts.
+
+    Without a yardstick, the month before is used. That can reveal a fall in income, but not an
+    income that was always too low.
+    """
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)
     if yardstick is None:

@@ -18,12 +18,14 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 WINDOW_HOURS: Final = 30 * 24
 STATEMENT_LAG_HOURS: Final = 35 * 24
-"""A monthly statement arrives after its month. Until then, the previous one gives the rate."""
+"""How long a statement sets the income rate after its period ends, while the next one is
+awaited."""
 
 
 @dataclass(frozen=True)
 class IncomeSources:
-    """The income of `hours` whole hours and of the running one, in 10⁻⁶ dollars.
+    """A cluster's recent income by source, and its GPUs' work in that time. Covers the last `hours`
+    whole hours and the current one.
 
     Attributes:
         inference_usd6: Including the platform's fee and royalties.
@@ -80,7 +82,8 @@ def income_sources(
     relations: Sequence[Relation],
     officers: Collection[Address],
 ) -> IncomeSources:
-    """Sum the income of the window that ends in epoch `now`. The cluster went live in `first`.
+    """Sum a cluster's income by source over the 30 days up to epoch `now`. The cluster went live in
+    epoch `first`.
 
     `payments` also includes payments from before the window, if they state a period.
     """

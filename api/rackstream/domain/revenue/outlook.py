@@ -50,7 +50,9 @@ class Debt(NamedTuple):
 
 @dataclass(frozen=True)
 class Deal:
-    """A cluster at the Unix second `now`, with `hours` of life left and `shares` in 10⁻⁶ share.
+    """The state of a cluster from which an outlook starts: costs, shares, debts and reserve.
+
+    The hardware has `hours` of life left at the Unix second `now`. `shares` are in 10⁻⁶ share.
 
     Attributes:
         idle_wh, busy_wh: The energy of all GPUs in an hour at 0 % and at 100 % utilisation.
@@ -83,7 +85,7 @@ class Assumptions:
 
 @dataclass(frozen=True)
 class Case:
-    """The result of one set of assumptions. Months count from 1."""
+    """Projects a cluster's payouts under one set of assumptions. Months count from 1."""
 
     deal: Deal
     assumed: Assumptions
@@ -134,12 +136,12 @@ class Case:
         return -(-self.deal.shares * self.assumed.price_usd6 // _SHARE)
 
     def back_by_month(self, invested_usd6: int) -> list[int]:
-        """The total that an investment has received after each month."""
+        """Return the cumulative payout on an investment after each month."""
         totals = accumulate(month.holders_usd6 for month in self.months)
         return [total * invested_usd6 // self.stake_usd6 for total in totals]
 
     def back_usd6(self, invested_usd6: int) -> int:
-        """The total that an investment receives."""
+        """Return the total payout on an investment over the hardware's life."""
         return sum(month.holders_usd6 for month in self.months) * invested_usd6 // self.stake_usd6
 
     @cached_property
@@ -171,7 +173,8 @@ class Case:
 
     @cached_property
     def break_even_rent_usd6(self) -> int | None:
-        """The lowest rent today, in whole cents, that pays the stake back; None if none does."""
+        """The lowest starting rent, in whole cents, at which holders recover the shares' price;
+        None if no rent is enough."""
 
         def gain(cents: int) -> int:
             case = Case(self.deal, replace(self.assumed, rent_usd6=cents * _CENT))

@@ -1,4 +1,4 @@
-"""The payment reference for one line of a statement of outside income.
+"""Encodes the 32-byte payment reference for one line of an outside-income statement.
 
 | bytes | content                                       |
 |-------|-----------------------------------------------|
@@ -31,6 +31,6 @@ def pack_line(reference: str, days: range) -> bytes:
 
 
 def unpack_line(word: bytes) -> tuple[bytes, range] | None:
-    """The line's id and days; None for any other reference."""
+    """Decode a payment reference into a statement line's id and days; None for other kinds."""
     first, count = int.from_bytes(word[4:6]), int.from_bytes(word[6:8])
     return (word[8:], range(first, first + count)) if word[:4] == _MARK and count else None

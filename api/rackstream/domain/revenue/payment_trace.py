@@ -23,9 +23,8 @@ from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
 
 @dataclass(frozen=True, slots=True)
 class ProvenReceipt:
-    """A receipt with its gateway's signature and, once it is part of a collection, the Merkle root
-    and proof. Call `verify` before trusting it.
-    """
+    """A receipt with the gateway's signature and, once it is collected, its Merkle proof. Call
+    `verify` before trusting it."""
 
     receipt: Receipt
     signature: Signature
@@ -59,14 +58,14 @@ class ProvenReceipt:
 
 
 class Place(StrEnum):
-    """The place where a part of a payment is now."""
+    """Where a part of a traced payment is now."""
 
     DUE = "due"
     """Charged but not collected, or authorised but not paid."""
     PENDING = "pending"
     """Settled, but its gateway has not reported the usage yet."""
     UNSWEPT = "unswept"
-    """Submitted directly to the stablecoin; at the cluster's address until somebody sweeps it."""
+    """Sent directly through the stablecoin. It waits at the cluster's address until it is swept."""
     CREDIT = "credit"
     """The amount was not used, and is credited to the payer's balance."""
     PLATFORM = "platform"
@@ -87,7 +86,7 @@ class Place(StrEnum):
     WAITING = "waiting"
     """Assigned to holders, but not streaming yet."""
     STREAMING = "streaming"
-    """The amount is not streamed yet. It goes to those who hold shares when it streams."""
+    """Still to be streamed to whoever holds shares at that time."""
     HOLDER = "holder"
     """Earned by a holder."""
 
@@ -153,7 +152,7 @@ class Event(StrEnum):
     ALLOCATED = "allocated"
     """The gateway reported the usage."""
     PASSED_ON = "passedOn"
-    """The gateway did not report the usage for a day."""
+    """The payment was forwarded because the gateway reported no usage for a day."""
     CREDITED = "credited"
     EXTERNAL = "fronted"
     """Somebody submitted the payment to the stablecoin directly (external settlement)."""
@@ -184,7 +183,7 @@ EVENTS: Final[Mapping[Event, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An event that moved `of_usd6` in total, of which `amount` belongs to the traced payment."""
+    """An event that moved `of_usd6` in total, including `amount` of the traced payment."""
 
     event: Event
     block: int
@@ -206,7 +205,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class ExactTransfer:
-    """The transfer of an x402 payment to the receiving address of a cluster and gateway."""
+    """The stablecoin transfer of an x402 payment to a cluster's address at one gateway."""
 
     nonce: Digest
     pay_to: Address
@@ -222,9 +221,8 @@ class ExactTransfer:
 
 @dataclass(frozen=True, slots=True)
 class PaymentTrace:
-    """The trace of a receipt's payment up to `block`, at Unix second `at`. `transfer` is the x402
-    payment's transfer, if there is one.
-    """
+    """Shows where a receipt's payment is as of `block` (Unix second `at`), and how it got there.
+    Only x402 payments have a `transfer`."""
 
     receipt: Receipt
     block: int
@@ -249,7 +247,7 @@ class PaymentTrace:
             )
 
     def to_json(self) -> dict[str, Any]:
-        """Amounts are fractions of 10⁻⁶ dollars, as numerator/denominator."""
+        """Encode the trace as JSON. Amounts are fractions of 10⁻⁶ dollars, such as "7/2"."""
         return {
             "receipt": self.receipt.to_json(),
             "paidUsd6": str(self.paid_usd6),

@@ -1,5 +1,7 @@
-"""Cross-checks of a cluster's energy, work and sales. They warn, and move no money: a careful
-forger satisfies them. Their factors are first guesses, not fitted to recordings of real energy.
+"""Checks that a cluster's energy, work and sales agree with each other.
+
+The checks only warn and move no money, because a careful forger can pass them. Their thresholds are
+estimates that were not fitted to real energy data.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ class Doubt(NamedTuple):
 
 
 class MeteredHour(NamedTuple):
-    """A final hour, with the power of one GPU by the specification of that hour."""
+    """One hour's final figures, with the specified maximum and idle power of one GPU."""
 
     epoch: Epoch
     figures: ClusterFigures
@@ -71,7 +73,7 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
 
 
 def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
-    """A lower bound on the busy time that was reported as idle, from the day's energy."""
+    """Estimate from a day's energy how much busy time was reported as idle. It is a lower bound."""
     excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
     watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
     idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)

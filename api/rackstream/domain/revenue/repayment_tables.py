@@ -1,4 +1,4 @@
-"""The usual ways to repay a loan, as tables that a Facility takes.
+"""Builds repayment tables for loans: annuity, equal principal, or bullet.
 
 A table has the principal that may be outstanding at the end of each period of 30 days, in 1/10,000
 of what was lent. Its last point is 0.
@@ -36,7 +36,8 @@ def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
 
 
 def max_payment_bps(rate_bps: int, table: tuple[int, ...]) -> int:
-    """The largest payment of one period, with interest, rounded down as a Facility does."""
+    """Return the largest payment of any period, including interest, in basis points of the loan. It
+    is rounded down like the Facility contract does."""
     return max(
         before - after + before * rate_bps * PERIOD_SECONDS // (BPS * YEAR_SECONDS)
         for before, after in pairwise((BPS, *table))

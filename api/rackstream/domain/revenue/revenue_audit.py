@@ -21,7 +21,7 @@ class Source(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """A payment for the cluster; `payer` is None if it cannot be determined.
+    """A payment to a cluster. `payer` is None if it cannot be determined.
 
     Attributes:
         fees_usd6: The part that went to the platform and to the owners of models.
@@ -56,8 +56,8 @@ class Relation:
 
 @dataclass(frozen=True, slots=True)
 class AuditedHour:
-    """One epoch of a cluster. GPU-seconds are None until a report is Final; amounts are in 10⁻⁶
-    dollars.
+    """A cluster's GPU time and income in one epoch. The GPU-seconds are None until the report is
+    final.
 
     Attributes:
         paid_usd6: Paid by customers, including platform fee and royalties.
@@ -109,7 +109,8 @@ def hours_of(
     payments: Iterable[Payment],
     relations: Iterable[Relation],
 ) -> list[AuditedHour]:
-    """Audit these epochs, in order. Those before `first_epoch` are included only with payments.
+    """Match GPU time with payments for each of `epochs`. Epochs before `first_epoch` are omitted
+    unless they have payments.
 
     Args:
         measured: The Final figures, by epoch.

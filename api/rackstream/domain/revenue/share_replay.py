@@ -1,4 +1,4 @@
-"""Every account of one share, replayed from the share's events in exact integers.
+"""Replays a share token's events to compute each holder's balance and income exactly.
 
 The order of the steps is that of `contracts/share/ShareBase.sol` and `Encumbrances.sol`, so the
 result agrees with `accountState` and `interestState` to the last fraction of a unit.
@@ -29,7 +29,7 @@ LEDGER_EVENTS: Final = frozenset(
 
 @dataclass(slots=True)
 class IncomeAccount:
-    """The earnings of an owner's shares for one payee. Income is in 2⁻⁷² × 10⁻⁶ dollars.
+    """The income that one owner's shares have earned for one payee, in 2⁻⁷² × 10⁻⁶ dollars.
 
     Attributes:
         balance: The owner's shares, in its own account; 0 in the accounts of others.
@@ -66,7 +66,7 @@ class IncomeAccount:
 
 @dataclass(slots=True)
 class ShareReplay:
-    """The income stream of a share, and its accounts.
+    """Rebuilds a share token's income stream and holder accounts from its events.
 
     A missing account is treated as new. To continue from stored state, first load all accounts of
     the owners in the next events.
@@ -94,8 +94,7 @@ class ShareReplay:
             self._changing(fields["owner"], fields["payee"]).claimed_usd6 += fields["amountUsd6"]
 
     def take_changes(self) -> tuple[bool, set[Earner]]:
-        """Return the changes since the last call: whether the stream changed, and which
-        accounts."""
+        """Return whether the stream changed since the last call, and which accounts did."""
         changes = self._is_stream_changed, self._changed
         self._is_stream_changed, self._changed = False, set()
         return changes

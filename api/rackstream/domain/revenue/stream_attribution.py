@@ -52,10 +52,10 @@ class _Account:
 
 @dataclass(slots=True)
 class StreamAttribution:
-    """Replays one share's events. Before each event, call `advance` with its Unix second.
+    """Computes which holders earned a traced payment, by replaying a share token's events.
 
-    While no traced money is streaming, `advance` is needed only when the supply becomes zero or
-    positive again.
+    Call `advance` with each event's Unix second before applying it. While no traced money is
+    streaming, that is needed only when the supply becomes zero or positive again.
     """
 
     supply: int = 0
@@ -90,7 +90,7 @@ class StreamAttribution:
         self._fundings = [funding for funding in self._fundings if funding.ends_at > self.clock]
 
     def fund(self, ends_at: int, traced: Fraction) -> None:
-        """Add a funding that ends at `ends_at` in stream time. `traced` is its traced part."""
+        """Add money that streams until `ends_at` (stream time). `traced` is the traced part."""
         self._newest_end = max(self._newest_end, ends_at)
         if traced:
             self._fundings.append(Funding(self.clock, traced, ends_at))

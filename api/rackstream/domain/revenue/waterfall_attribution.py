@@ -26,7 +26,7 @@ NOTHING = Fraction(0)
 
 
 class MoneyQueue:
-    """Waiting money in 10⁻⁶ dollars, first in, first out. A part of each amount is traced."""
+    """A first-in, first-out queue of money that tracks which part comes from the traced payment."""
 
     def __init__(self) -> None:
         # Each amount, and its traced fraction.
@@ -64,7 +64,7 @@ class MoneyQueue:
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """One distribution, in 10⁻⁶ dollars.
+    """The amounts that one distribution gave to each level of the waterfall.
 
     `operator_usd6` is negative if escrow was released. `reserve_usd6` is negative if a retired
     cluster's reserve was released. `final_cost_usd6` is the cumulative final operating cost.
@@ -84,7 +84,7 @@ class Split:
 
 @dataclass(slots=True)
 class WaterfallAttribution:
-    """One cluster's waterfall, replayed from its first income on. Amounts are in 10⁻⁶ dollars.
+    """Follows a traced payment through a cluster's waterfall, replayed from its first income.
 
     Attributes:
         undistributed: Income since the last distribution.
@@ -130,7 +130,7 @@ class WaterfallAttribution:
         self.operator += self.escrow.take(self.escrow.amount_usd6 - escrowed)
 
     def distribute(self, split: Split) -> Fraction:
-        """Apply a distribution; returns the traced fraction of its money.
+        """Apply a distribution. Returns the fraction of it that comes from the traced payment.
 
         Raises Incoherent if its total differs from the available money, or if the final cost is
         lower than before.

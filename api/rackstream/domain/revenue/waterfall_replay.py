@@ -23,9 +23,8 @@ from rackstream.types import BPS, EPOCH_SECONDS, GRACE_SECONDS, Address, Epoch
 
 @dataclass(frozen=True, slots=True)
 class CostTerms:
-    """The terms of a specification that decide what running the cluster costs, and the reserve's
-    share. They apply from epoch `from_epoch` until the next specification.
-    """
+    """The terms of a cluster's specification that set its running cost and reserve. They apply from
+    `from_epoch` until the next specification."""
 
     from_epoch: Epoch
     gpu_count: int
@@ -84,7 +83,7 @@ class Distribution:
 
 @dataclass(slots=True)
 class WaterfallReplay:
-    """One cluster's waterfall.
+    """Recomputes one cluster's distributions from its events, independently of the contract.
 
     Attributes:
         first_epoch: The cluster's first epoch.
@@ -120,7 +119,7 @@ class WaterfallReplay:
         self.undistributed_usd6 += amount_usd6
 
     def post(self, epoch: Epoch, at: int) -> None:
-        """Add figures that were posted at `at` and wait for the end of their dispute window."""
+        """Record that an epoch's figures were posted at `at` and can still be disputed."""
         if epoch > self._lapsed(at):
             self._waiting.append(epoch)
 
@@ -134,7 +133,7 @@ class WaterfallReplay:
             self._waiting.remove(epoch)
 
     def use_reserve_terms(self, from_epoch: Epoch) -> None:
-        """Use the reserve's share and target of the specification from `from_epoch` on."""
+        """Switch to the reserve terms of the specification that applies in `from_epoch`."""
         self._reserve_terms = self.terms_at(from_epoch)
 
     def draw(self, amount_usd6: int) -> None:
@@ -169,7 +168,7 @@ class WaterfallReplay:
         )
 
     def apply(self, at: int, made: Distribution) -> None:
-        """Add a distribution as it was made at `at`."""
+        """Record a distribution that the contract made at `at`."""
         parts = made.operator_usd6 + sum(made.tranches_usd6.values()) + made.reserve_usd6
         if not self._has_ended(at):
             before_reserve = made.holders_usd6 + made.reserve_usd6
@@ -194,7 +193,7 @@ class WaterfallReplay:
         return math.floor(final), math.ceil(total)
 
     def next_reserve_epoch(self, at: int) -> Epoch:
-        """The epoch whose specification sets the reserve's terms if they are updated at `at`.
+        """Return the epoch whose reserve terms would apply after an update at `at`.
 
         This is the first unresolved epoch. If the operator is paid for available time, it is the
         first epoch that is not final, because a late report then still adds cost.
@@ -249,8 +248,7 @@ class WaterfallReplay:
         return cost
 
     def _reserve_share(self, amount_usd6: int) -> tuple[int, int]:
-        """Return the reserve's part of an amount, and the rounding remainder in 1/10,000 of a
-        unit."""
+        """Return the reserve's part of an amount, and the rounding remainder × 10,000."""
         terms = self._reserve_terms or self.terms_at(self.first_epoch)
         share, remainder = divmod(
             amount_usd6 * terms.reserve_share_bps + self._reserve_remainder, BPS

@@ -58,7 +58,7 @@ class Eip712Domain:
 
 @dataclass(frozen=True)
 class TypedMessage:
-    """A struct to sign.
+    """An EIP-712 struct with its domain, ready to be hashed and signed.
 
     `fields` are (name, type) in the struct's order. Each type takes one word: an unsigned integer,
     an address or `bytes32`. `values` are the corresponding int, Address or bytes.

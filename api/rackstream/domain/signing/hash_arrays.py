@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""The fewest messages to vectorise. Smaller jobs hash one by one, to avoid loading the compiler."""
+"""Fewer messages than this are hashed one by one, to avoid loading the compiler."""
 
 _RATE: Final = 17
 """The number of words that one permutation absorbs."""

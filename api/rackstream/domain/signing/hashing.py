@@ -28,8 +28,7 @@ def keccak256_each(messages: Iterable[bytes]) -> Iterator[Digest]:
 
 
 def hash_leaf(encoded: bytes) -> Digest:
-    """The leaf of OpenZeppelin's standard Merkle tree for ABI-encoded words:
-    keccak256(keccak256(encoded)).
+    """Hash ABI-encoded data into a leaf of OpenZeppelin's standard Merkle tree.
 
     It is hashed twice, so that an inner node (64 bytes, hashed once) cannot pass for a leaf.
     """

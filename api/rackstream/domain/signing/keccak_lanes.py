@@ -27,8 +27,10 @@ _VECTOR: Final = ir.VectorType(_WORD, WIDTH)
 
 
 def permute(states: NDArray[np.uint64]) -> None:
-    """Permute each column of a contiguous array with `LANES` rows and a multiple of `WIDTH`
-    columns. Other threads run meanwhile."""
+    """Apply Keccak-f to each column of `states`, in place and without holding the GIL.
+
+    The array must be contiguous, with `LANES` rows and a multiple of `WIDTH` columns.
+    """
     lanes, count = states.shape
     is_plain = states.dtype == np.uint64 and states.flags.c_contiguous and states.flags.writeable
     if lanes != LANES or count % WIDTH or not count or not is_plain:
@@ -40,7 +42,7 @@ def permute(states: NDArray[np.uint64]) -> None:
 
 @cache
 def _compiled() -> tuple[Callable[[int, int], None], object]:
-    """The machine code, and the engine that owns its memory."""
+    """Compile the permutation. Returns the function, and the engine that owns its memory."""
     binding.initialize_native_target()
     binding.initialize_native_asmprinter()
     machine = binding.Target.from_triple(binding.get_process_triple()).create_target_machine(
@@ -137,7 +139,7 @@ def _variable(code: ir.IRBuilder, first: Any, origin: ir.Block) -> ir.PhiInstr:
 
 
 def _count(code: ir.IRBuilder, counter: ir.PhiInstr, limit: ir.Value, then: ir.Block) -> None:
-    """End a loop's body: add one to its counter, and repeat it while that is below `limit`."""
+    """Emit a loop's end: increment `counter`, and go to `then` once it reaches `limit`."""
     following = code.add(counter, _WORD(1))
     counter.add_incoming(following, code.block)
     code.cbranch(code.icmp_signed("<", following, limit), counter.parent, then)

@@ -19,7 +19,7 @@ from rackstream.types import ZERO_DIGEST, Digest
 
 
 class MerkleTree:
-    """The tree over `leaves` (32-byte hashes). The root of an empty tree is zero."""
+    """A Merkle tree over 32-byte hashes that can produce proofs. An empty tree's root is zero."""
 
     __slots__ = ("_index", "_nodes")
 
@@ -97,7 +97,7 @@ def _build(ordered: list[Digest]) -> list[Digest]:
     count = len(ordered)
     nodes = [ZERO_DIGEST] * (count - 1)
     nodes.extend(reversed(ordered))
-    # `_hash_pair`, inlined: every batch that arrives has a tree.
+    # `_hash_pair` is inlined for speed, because a tree is built for every incoming batch.
     for at in range(count - 2, -1, -1):
         a, b = nodes[2 * at + 1], nodes[2 * at + 2]
         nodes[at] = new_keccak(a + b if a < b else b + a).digest()

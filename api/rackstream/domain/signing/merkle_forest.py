@@ -24,7 +24,7 @@ def merkle_roots(trees: NDArray[Any], leaves: NDArray[np.void]) -> NDArray[np.vo
 
 
 def _roots(leaves: NDArray[np.void]) -> NDArray[np.void]:
-    """The root of each row."""
+    """Compute one Merkle root for each row of leaves."""
     trees, size = leaves.shape
     # The axes are hash word, position in the tree, and tree, so every step works on long rows.
     nodes = np.empty((4, 2 * size - 1, trees), "<u8")

@@ -65,7 +65,7 @@ class Signer:
 
 
 def recover(digest: Digest, signature: bytes) -> Address:
-    """The account that signed `digest`.
+    """Recover the address that signed `digest`.
 
     Raises:
         BadSignature: Not 65 bytes, v not 27 or 28, s in the upper half of the order (a second valid

@@ -20,9 +20,7 @@ def is_wrapped(signature: bytes) -> bool:
 
 
 def unwrapped(signature: bytes) -> bytes:
-    """The account's own signature, which contracts verify once the account is deployed. Other
-    signatures are returned unchanged. Raises Malformed.
-    """
+    """Remove a signature's ERC-6492 wrapper, if it has one. Raises Malformed."""
     if not is_wrapped(signature):
         return signature
     content = signature[: -len(_MARK)]

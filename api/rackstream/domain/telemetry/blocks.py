@@ -60,8 +60,11 @@ Columns = dict[str, NDArray[Any]]
 
 @dataclass(frozen=True, slots=True)
 class BatchColumns:
-    """Batches, their runs, and the values of their samples, all in the order of the batches. A
-    run's `gpu` is the position of its first GPU in `gpu_ids`."""
+    """Many sample batches, stored column by column.
+
+    A run is a series of samples with the same time and XID and with consecutive GPUs. Its `gpu` is
+    the position of its first GPU in `gpu_ids`.
+    """
 
     batches: Columns
     run_counts: NDArray[np.uint32]
@@ -90,7 +93,7 @@ class BatchColumns:
 
     @classmethod
     def from_packed(cls, packed: bytes) -> BatchColumns:
-        """The columns of concatenated packed batches, ordered by agent and sequence number."""
+        """Convert concatenated packed batches to columns, sorted by agent and sequence number."""
         starts = np.array(batch_starts(packed), np.intp)
         headers = items_at(packed, starts, _PACKED_HEADER)
         order = np.lexsort((headers["sequence"], headers["agent"].view("S20")))
@@ -154,7 +157,7 @@ class BatchColumns:
         return {"gpu": _ranges(runs["gpu"], lengths), **shared, **values}
 
     def to_packed(self, chosen: Iterable[bool] | None = None) -> bytes:
-        """The batches for which `chosen` is true, packed and concatenated; default: all."""
+        """Encode the `chosen` batches (default: all) in the packed format, concatenated."""
         counts = self.batches["count"]
         mask = np.ones(len(self), bool) if chosen is None else np.fromiter(chosen, bool, len(self))
         headers = np.empty(int(mask.sum()), _PACKED_HEADER)
@@ -192,7 +195,7 @@ def rows_where(columns: Columns, is_kept: NDArray[np.bool_]) -> Columns:
 
 
 def items_at(data: bytes | memoryview, offsets: NDArray[Any], kind: np.dtype[Any]) -> NDArray[Any]:
-    """The items that begin at these bytes."""
+    """Read one item of type `kind` at each byte offset of `data`."""
     places = max(len(data) - kind.itemsize + 1, 0)
     everywhere: NDArray[np.void] = np.ndarray(places, f"V{kind.itemsize}", data, strides=1)
     return np.frombuffer(everywhere[offsets], kind)
@@ -208,7 +211,7 @@ def _frame(columns: Iterable[NDArray[Any]]) -> bytes:
 
 
 def _reader(frame: bytes) -> Callable[[str, int], NDArray[Any]]:
-    """A function that returns the frame's next column, given its type and length."""
+    """Decompress a frame, and return a function that reads its columns one after another."""
     content, at = zstandard.decompress(frame), 0
 
     def read(kind: str, length: int) -> NDArray[Any]:

@@ -79,7 +79,7 @@ class ClusterFigures:
             )
 
     def pack(self) -> int:
-        """The packed word on chain."""
+        """Pack the figures into the 256-bit word that is stored on chain."""
         return (
             self.cluster_id << 160
             | self.energy_wh << 128
@@ -107,7 +107,7 @@ class ClusterFigures:
 
 
 class Measured(NamedTuple):
-    """Exact sums over a window. Sums of adjacent windows can be added; round only at the end."""
+    """Unrounded sums of GPU time and energy over a time window. Adjacent windows can be added."""
 
     contracted_ms: int
     """GPU-milliseconds in service."""
@@ -143,7 +143,7 @@ def measure_gpu(
     end_ms: int,
     draining_xids: frozenset[int] = DRAINING_XIDS_1,
 ) -> Measured:
-    """The sums of one GPU in [start_ms, end_ms), from its samples in ascending order of time.
+    """Sum one GPU's time and energy in [start_ms, end_ms). `samples` must be sorted by time.
 
     1. The service window w is [fromMs, untilMs) ∩ [start, end). Its length is the contracted time.
     2. A sample covers the time until the next one if that follows within 1.5 registered intervals
@@ -194,7 +194,7 @@ def measure(
     end_ms: int,
     gpu_rule: MeasureGpu = measure_gpu,
 ) -> Measured:
-    """The sums of all GPUs of a cluster in [start_ms, end_ms), each measured by `gpu_rule`.
+    """Sum the time and energy of a cluster's GPUs in [start_ms, end_ms), using `gpu_rule`.
 
     `samples` cover [start − LOOKBACK, end), ascending by (gpu, at) and without duplicates, as
     `canonical_samples` returns them. Samples of GPUs that are not in the set are ignored.
@@ -225,7 +225,7 @@ def epoch_figures(
     max_watts: int,
     gpu_rule: MeasureGpu = measure_gpu,
 ) -> ClusterFigures:
-    """The figures that reporters sign for `epoch`.
+    """Compute a cluster's figures for `epoch` from its samples. Reporters sign the result.
 
     Args:
         gpus: The registered GPUs.

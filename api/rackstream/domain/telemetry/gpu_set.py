@@ -49,7 +49,7 @@ _UUID_MAX_CHARS = 256
 
 @dataclass(frozen=True, slots=True)
 class GpuRecord:
-    """One GPU under contract.
+    """One GPU's entry in a cluster's manifest.
 
     Attributes:
         uuid: The GPU's UUID, or the container's hash in a recorded trace; 1 to 256 characters.
@@ -143,7 +143,7 @@ class GpuRecord:
 
 
 class GpuSet:
-    """The GPUs of one cluster, ascending by id. Iterating returns the records."""
+    """A cluster's manifest: its registered GPUs, sorted by id."""
 
     def __init__(self, cluster_id: ClusterId, gpus: Iterable[GpuRecord]) -> None:
         """Raises OutOfRange, Oversized, or Duplicated if a GPU occurs twice."""

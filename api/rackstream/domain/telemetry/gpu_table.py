@@ -1,6 +1,6 @@
-"""A manifest in about 110 bytes a GPU: its `Roster`, and the UUIDs in the same order.
+"""A compact form of a manifest: about 110 bytes a GPU, a sixth of what a `GpuSet` needs.
 
-A `GpuSet` needs six times as much. A table makes records only of the rows that are asked for.
+It holds a `Roster` and the UUIDs in the same order, and builds `GpuRecord`s only on demand.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ _GPU_ID: Final = slice(20, 52)
 
 
 class GpuTable:
-    """A manifest's GPUs, sorted by (agent, id). `uuids` holds the concatenated UUIDs of each
-    page."""
+    """A cluster's manifest in compact form, sorted by agent and GPU id. `uuids` holds the
+    concatenated UUIDs of each page."""
 
     def __init__(self, roster: Roster, uuids: Sequence[bytes]) -> None:
         self.roster = roster
@@ -67,7 +67,6 @@ class GpuTable:
         return self.records(page * PAGE_GPUS, (page + 1) * PAGE_GPUS)
 
     def records(self, start: int, stop: int) -> list[GpuRecord]:
-        """The GPUs at these positions."""
         return [_record(entry) for entry in self._entries(start, stop)]
 
     def agent_gpus(self, agent: bytes) -> list[GpuRecord]:
@@ -79,7 +78,7 @@ class GpuTable:
         return self.records(start, bisect_right(positions, agent, key=agent_at))
 
     def checked_root(self) -> Digest:
-        """Compute `GpuSet.root`, with the same checks. Raises Oversized or Duplicated."""
+        """Validate the manifest and compute its Merkle root. Raises Oversized or Duplicated."""
         if len(self) > MAX_GPUS:
             raise Oversized("GPUs", len(self), MAX_GPUS)
         seen: set[bytes] = set()

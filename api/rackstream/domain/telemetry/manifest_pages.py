@@ -44,7 +44,8 @@ MAX_DEPTH: Final = _depth(MAX_GPUS)
 
 @dataclass(frozen=True)
 class ProvenPage:
-    """The GPUs under `node`, which is `len(proof)` levels below the manifest's root."""
+    """One page of a large manifest, with a Merkle proof. `node` is the Merkle root of the page's
+    GPUs, and `proof` leads from it to the manifest's root."""
 
     cluster_id: ClusterId
     gpus: GpuTable
@@ -72,7 +73,7 @@ def served_page(cluster_id: ClusterId, table: GpuTable, page: int) -> bytes:
 
 
 def parse_served_page(body: bytes) -> tuple[GpuTable, int]:
-    """A page's GPUs, and the number of pages. Raises InvalidInput.
+    """Parse a reporter's manifest page into its GPUs and the page count. Raises InvalidInput.
 
     A reporter of an earlier release answers with its whole manifest, which counts as one page.
     """
@@ -85,7 +86,7 @@ def parse_served_page(body: bytes) -> tuple[GpuTable, int]:
 
 
 def streamed(cluster_id: ClusterId, table: GpuTable) -> Iterator[bytes]:
-    """The whole manifest as one JSON document, with each page in a line."""
+    """Stream a whole manifest as one JSON document, one page per line."""
     yield b'{"clusterId":%d,"gpus":[\n' % cluster_id
     for page in range(table.pages):
         gpus = _json([gpu.to_json() for gpu in table.page(page)])[1:-1]
@@ -122,7 +123,8 @@ def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
 
 @dataclass(frozen=True)
 class Difference:
-    """Turns the manifest `base` into the manifest `root`. A changed GPU is removed and added."""
+    """The GPUs removed and added between two manifests, whose Merkle roots are `base` and `root`. A
+    changed GPU is in both lists."""
 
     cluster_id: ClusterId
     base: Digest

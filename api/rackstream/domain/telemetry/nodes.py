@@ -1,4 +1,4 @@
-"""The states of a cluster's nodes: totals, and a page that shows which nodes send samples."""
+"""Shows which of a cluster's nodes send samples, and which are silent."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from rackstream.types import SILENT_AFTER_SECONDS, Address
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """An agent and the number of its GPUs. `sampled_until` is None after hours without samples."""
+    """One node: its agent, GPU count and latest sample time (None after hours without samples)."""
 
     agent: Address
     gpus: int
@@ -25,7 +25,7 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class NodeStates:
-    """The totals of a cluster, and some of its nodes."""
+    """A cluster's counts of nodes and GPUs, with one page of its nodes."""
 
     nodes: int
     gpus: int
@@ -35,7 +35,7 @@ class NodeStates:
 
 
 class NodeCensus:
-    """The nodes in service at the Unix second `now`, silent ones first, then by address."""
+    """Lists the nodes in service at the Unix second `now`, those that send no samples first."""
 
     def __init__(self, table: GpuTable, through_ms: Mapping[bytes, int], now: int) -> None:
         self._table = table

@@ -32,7 +32,7 @@ SAMPLE: Final = Struct("<32sQHHQH")
 
 
 class ReceivedBatch(NamedTuple):
-    """A batch, the root of its samples, and when this reporter received it."""
+    """A signed batch, with its samples' Merkle root and its time of arrival."""
 
     signed: SignedBatch
     samples_root: Digest
@@ -40,8 +40,8 @@ class ReceivedBatch(NamedTuple):
 
 
 class PackedBatch(NamedTuple):
-    """A batch in binary form, with the fields needed to check and store it. It has no object for
-    each sample, so it passes quickly between processes.
+    """A sample batch in binary form, with the fields needed to check and store it. It holds no
+    object per sample, so it is cheap to pass between processes.
 
     Attributes:
         account: The agent's address as bytes.

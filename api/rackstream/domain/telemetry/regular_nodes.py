@@ -1,4 +1,4 @@
-"""Merges the GPUs of regular nodes, so that a close computes each of them like a single GPU.
+"""Speeds up an epoch's computation by treating all GPUs of a regular node as one GPU.
 
 A node is *regular* if its GPUs have the same interval, time in service and admission, each batch is
 one run (see `blocks`) of all its GPUs, no two batches have the same time, no sample has an XID, and
@@ -49,8 +49,10 @@ def merge_regular(
     is_chosen: _Flags,
     window_ms: range,
 ) -> Merged:
-    """Merge the samples of each regular node. Only samples in chosen batches, inside the window,
-    and of GPUs in the roster `table` are kept."""
+    """Merge each regular node's simultaneous samples into one, so that there is less to compute.
+
+    Only samples in chosen batches, inside the window, and of GPUs in the roster `table` are kept.
+    """
     rows = np.arange(len(table))
     is_first = np.append(True, table["agent"][1:] != table["agent"][:-1])[: len(table)]
     node_of = np.maximum.accumulate(np.where(is_first, rows, 0))
@@ -127,8 +129,7 @@ class _Part(NamedTuple):
             start += len(part)
 
     def readings(self) -> Columns:
-        """Sum each regular batch (a whole node at one time) into a sample of the node's first
-        GPU."""
+        """Sum each batch that covers a whole node at one time into a single sample."""
         runs, values = self.columns.runs, self.columns.values
         run_counts, gpus = self.columns.run_counts, runs["gpu"].astype(np.intp)
         ends = np.cumsum(runs["length"], dtype=np.intp)
@@ -151,7 +152,7 @@ class _Part(NamedTuple):
         }
 
     def unmerged(self, is_wanted: _Flags) -> Columns:
-        """The samples of these batches."""
+        """Return the individual samples of the wanted batches."""
         samples, wanted = self.columns.samples_of(is_wanted), np.flatnonzero(is_wanted)
         batch = np.repeat(wanted + self.batches.start, self.columns.batches["count"].take(wanted))
         return samples | {"gpu": self.rows.take(samples["gpu"]), "batch": batch}

@@ -29,8 +29,8 @@ _POSSESSION_FIELDS = (("operator", "address"), ("signer", "address"))
 
 
 def possession_message(domain: Eip712Domain, operator: Address, signer: Address) -> TypedMessage:
-    """The message that a reporter's key signs to prove that `operator` possesses it. `domain` comes
-    from `reporter_registry_domain`."""
+    """Build the message in which a reporter's key confirms that it belongs to `operator`. `domain`
+    comes from `reporter_registry_domain`."""
     return TypedMessage(domain, "Possession", _POSSESSION_FIELDS, (operator, signer))
 
 
@@ -93,7 +93,7 @@ class ClusterReport:
 
 
 class Report:
-    """An epoch's figures for a set of reporters to sign. Clusters are ascending and unique.
+    """The figures of several clusters for one epoch, which the reporters sign together.
 
     Raises:
         InvalidInput: There is no cluster.

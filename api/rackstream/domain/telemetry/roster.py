@@ -1,4 +1,4 @@
-"""The part of a manifest that measuring needs: the GPUs by agent and shard, in 72 bytes each.
+"""A compact list of a cluster's GPUs, without their UUIDs: 72 bytes a GPU.
 
 A *node* is the GPUs of one agent. A *shard* is the nodes whose agents' addresses have the same
 first byte.
@@ -40,7 +40,7 @@ def pack_row(gpu: GpuRecord) -> bytes:
 
 
 class Roster:
-    """Rows ascending by (agent, GPU id). `packed` is the stored form."""
+    """A cluster's GPUs as packed binary rows without UUIDs, sorted by agent and GPU id."""
 
     def __init__(self, packed: bytes) -> None:
         self.packed = packed
@@ -78,7 +78,7 @@ class Roster:
         return Roster(self.packed[at : at + len(self.gpu_ids(agent)) * _ROW.size])
 
     def find(self, gpu_id: GpuId) -> RosterRow | None:
-        """A GPU's row. This searches all rows: some 30 ms for a million."""
+        """Find a GPU's row by a linear search, which takes about 30 ms for a million rows."""
         at = self.packed.find(gpu_id)
         while at >= 0 and at % _ROW.size != _AGENT_BYTES:
             at = self.packed.find(gpu_id, at + 1)
@@ -93,7 +93,7 @@ class Roster:
         )
 
     def former_shards(self, earlier: Roster) -> dict[int, list[int]]:
-        """Map each shard to the other shards that held its GPUs in the roster `earlier`."""
+        """Map each shard to the other shards from which it has received GPUs since `earlier`."""
         left: dict[GpuId, int] = {}
         joined: dict[GpuId, int] = {}
         for shard in range(SHARDS):

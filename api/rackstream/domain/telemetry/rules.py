@@ -26,8 +26,8 @@ class Rules:
     draining_xids: frozenset[int]
     """The errors that count as downtime."""
     is_sharded: bool = False
-    """Whether the samples' tree is that of `sample_tree`, and proposals list its shards. Otherwise
-    the tree is `SampleSet`'s, and proposals list batches."""
+    """Whether samples are grouped into shards (see `sample_tree`). If not, one flat tree covers all
+    samples (`SampleSet`), and proposals list individual batches."""
     needs_proofs: bool = False
     """Whether an attested cluster's samples are dropped for GPUs whose chips did not sign
     (`rackstream.domain.attestation.admission`)."""
@@ -35,7 +35,6 @@ class Rules:
     def measure_gpu(
         self, gpu: ServiceWindow, samples: Iterable[Sample], start_ms: int, end_ms: int
     ) -> Measured:
-        """The sums of one GPU; see `figures.measure_gpu`."""
         return measure_gpu(gpu, samples, start_ms, end_ms, self.draining_xids)
 
 
@@ -62,7 +61,7 @@ NEW_SWITCH_OVERS: Final[Mapping[int, Epoch]] = {4: Epoch(1)}
 
 
 class RuleDifference(NamedTuple):
-    """Two reporters use different versions from `epoch` on."""
+    """The first epoch in which two reporters use different rules, and each one's version."""
 
     epoch: Epoch
     own: int
@@ -71,7 +70,7 @@ class RuleDifference(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RuleSchedule:
-    """The versions that a reporter knows, each with its first epoch, or None if not scheduled.
+    """Maps each version of the rules to the epoch in which it takes effect (None: not scheduled).
 
     Raises Incoherent unless version 1 starts with epoch 0 and each version after the previous one.
     """
@@ -107,7 +106,8 @@ class RuleSchedule:
         )
 
     def rules_at(self, epoch: Epoch) -> Rules:
-        """The rules that apply to `epoch`. The schedule must be this release's."""
+        """Return the rules that apply to `epoch`. Do not use it on a peer's schedule, which may
+        name versions that this release lacks."""
         return RULES[self.version_at(epoch)]
 
     def first_sharded_epoch(self) -> Epoch | None:
@@ -137,8 +137,10 @@ class RuleSchedule:
 
 
 def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]) -> RuleSchedule:
-    """A deployment's schedule: the one `recorded` in its record, which may skip versions, or else
-    this release's. `switch_overs`, from the settings, override it.
+    """Build a deployment's schedule of rule versions.
+
+    The base is `recorded`, from the deployment record, or else this release's default. The
+    `switch_overs` from the settings override it.
 
     If `switch_overs` postpones a version past the start of a later version that it does not list,
     the later version is left out.

@@ -29,7 +29,7 @@ from rackstream.types import ZERO_DIGEST, Digest
 
 
 class NodeTree:
-    """The reading and node levels of the tree, built from one node's canonical samples."""
+    """The Merkle tree over one node's samples. Samples taken at the same time form a subtree."""
 
     def __init__(self, samples: Iterable[Sample]) -> None:
         self._leaves: defaultdict[int, list[Digest]] = defaultdict(list)
@@ -58,7 +58,7 @@ class NodeTree:
 def counted_samples(
     gpus: Roster, samples: Iterable[Sample], start_ms: int, end_ms: int
 ) -> list[Sample]:
-    """The canonical samples of these GPUs."""
+    """Select the samples that count: those of registered GPUs in the window, without duplicates."""
     registered = {gpu.gpu_id for gpu in gpus}
     return canonical_samples(
         (sample for sample in samples if sample.gpu in registered), start_ms, end_ms

@@ -137,7 +137,7 @@ def batch_digest(
 
 @dataclass(frozen=True)
 class SampleBatch:
-    """The samples that an agent signs together, and the time up to which it has sent everything.
+    """A batch of GPU samples that an agent signs as a whole.
 
     Attributes:
         sequence: The batch's number, counted from 1 for each agent and cluster; unique.
@@ -163,7 +163,7 @@ class SampleBatch:
         energy_source: EnergySource,
         samples: Iterable[Sample],
     ) -> SampleBatch:
-        """A batch of these samples, which may be in any order.
+        """Validate and sort samples, and build a batch from them.
 
         Raises:
             OutOfRange, Incoherent, Malformed: A value is invalid.
@@ -198,7 +198,6 @@ class SampleBatch:
 
     @property
     def leaves(self) -> tuple[Digest, ...]:
-        """The `sample_leaf` of each sample, in their order."""
         return tuple(sample_leaves(self.samples))
 
     @cached_property
@@ -224,8 +223,6 @@ class SampleBatch:
 
 @dataclass(frozen=True)
 class SignedBatch:
-    """A batch with its agent's signature."""
-
     batch: SampleBatch
     signature: Signature
 
@@ -339,8 +336,8 @@ def parse_batch(body: bytes) -> SignedBatch:
 
 
 def canonical_samples(samples: Iterable[Sample], start_ms: int, end_ms: int) -> list[Sample]:
-    """The samples that determine the figures of [start_ms, end_ms): those in
-    [start − LOOKBACK, end), ascending by (gpu, at), without duplicates.
+    """Select the samples that determine the figures of [start_ms, end_ms). These are the samples in
+    [start − LOOKBACK, end), sorted by GPU and time, without duplicates.
 
     Of conflicting samples, the one with the smallest leaf hash is chosen, so that all reporters
     choose the same one regardless of the order of arrival.

@@ -35,8 +35,8 @@ class Run(NamedTuple):
 
 @dataclass(slots=True)
 class Sequences:
-    """An agent's stored sequence numbers, as ascending runs. Numbers up to `forgotten` are
-    omitted."""
+    """Tracks which of an agent's batch numbers are stored, as ranges of consecutive numbers.
+    Numbers up to `forgotten` are no longer tracked."""
 
     runs: list[Run] = field(default_factory=list)
     forgotten: int = 0
@@ -85,7 +85,7 @@ class Sequences:
         self.runs = runs
 
     def progress(self, from_ms: int) -> Progress:
-        """Return the progress up to the first sequence gap that may hide samples from `from_ms` on.
+        """Return how far the agent's batches are complete, ignoring gaps before `from_ms`.
 
         Batches can arrive out of order, so a batch's `throughMs` is valid only once all earlier
         batches have arrived. At least one batch must be stored.

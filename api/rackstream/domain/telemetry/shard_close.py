@@ -1,4 +1,4 @@
-"""Closes a shard's epoch: a pure function of its GPUs and batches, computed on arrays.
+"""Computes one shard's figures and Merkle root for an epoch, using numpy arrays.
 
 1. Keep the selected batches' samples of the shard's GPUs, in the epoch and the 300 s before it.
 2. Merge the GPUs of each regular node into one (`regular_nodes`).
@@ -65,7 +65,7 @@ def close_shard(
     selection: Selection | None = None,
     admitted: Collection[GpuId] | None = None,
 ) -> ClosedShard:
-    """The shard's root and sums. The batches must have been verified.
+    """Compute a shard's Merkle root and figures for `epoch` from already verified batches.
 
     Args:
         gpus: The shard's GPUs in `epoch`.
@@ -108,7 +108,7 @@ def columns_of(stored: StoredBatches) -> list[BatchColumns]:
 
 
 def selector(selection: Selection) -> Callable[[Columns], NDArray[np.bool_]]:
-    """A function that tells which of some batches are selected."""
+    """Build a function that returns a mask of the batches that match `selection`."""
     roots = set(split_roots(selection.roots))
 
     def is_selected(batches: Columns) -> NDArray[np.bool_]:
@@ -121,7 +121,8 @@ def selector(selection: Selection) -> Callable[[Columns], NDArray[np.bool_]]:
 def _used(
     blocks: Sequence[Block], parts: Sequence[BatchColumns], is_used: NDArray[np.bool_]
 ) -> tuple[bytes, list[int]]:
-    """Identify the used batches: return `batch_roots` and `block_ids` for a `ClosedShard`."""
+    """Return the sample roots of the used batches, and the ids of the blocks that were used whole.
+    Batches in those blocks are left out of the roots."""
     roots, block_ids = [], []
     of_parts = np.split(is_used, np.cumsum([len(part) for part in parts[:-1]], dtype=np.intp))
     for block, part, own in zip([*blocks, None], parts, of_parts, strict=True):
@@ -140,7 +141,7 @@ def _relative(times_ms: NDArray[np.uint64], origin_ms: int) -> NDArray[np.int32]
 
 
 def _key(number: NDArray[Any], at: NDArray[Any]) -> _Integers:
-    """Integers that sort like the pairs (number, at)."""
+    """Combine (number, at) pairs into single integers that sort in the same order."""
     key: _Integers = number.astype(np.int64)
     key <<= _TIME_BITS
     key |= at
@@ -165,7 +166,6 @@ def _canonical(samples: Columns, ids: NDArray[np.void], origin_ms: int) -> Colum
 def _leaves(
     samples: Columns, positions: NDArray[Any], ids: NDArray[np.void], origin_ms: int
 ) -> NDArray[np.void]:
-    """The `sample_leaf` of each of these samples."""
     encoded = np.zeros(len(positions), _ENCODED_SAMPLE)
     encoded["gpu"] = ids[samples["gpu"][positions]]
     encoded["at_ms"] = samples["at"][positions].astype(np.int64) + origin_ms
@@ -181,7 +181,7 @@ def _measure(
     origin_ms: int,
     draining_xids: Collection[int],
 ) -> tuple[list[Measured], _Integers]:
-    """The sums of each period, and each GPU's available time."""
+    """Sum the figures for each five-minute period, and the available time of each GPU."""
     gpu, at = samples["gpu"].astype(np.intp), samples["at"]
     since, until = _relative(table["from"], origin_ms), _relative(table["until"], origin_ms)
     first = np.maximum(since, LOOKBACK_MS)

@@ -28,7 +28,7 @@ def close_shards(
 
 
 def to_blocks(shards: Sequence[bytes]) -> list[Block]:
-    """A block for each shard's packed batches."""
+    """Compress each shard's packed batches into a block."""
     from rackstream.domain.telemetry.blocks import BatchColumns
 
     return [BatchColumns.from_packed(packed).to_block() for packed in shards]

@@ -12,13 +12,13 @@ from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.types import Digest
 
 PERIOD_MS: Final = 300_000
-"""The time that a block covers, and the step of stored sums."""
+"""The length of the period that one block, or one stored sum, covers."""
 
 PERIODS: Final = 12
 
 
 class Block(NamedTuple):
-    """Many batches, compressed; `blocks` describes the parts.
+    """Many sample batches in compressed form. The module `blocks` describes the format.
 
     Attributes:
         signatures: Empty if the block was read for a close, which does not need them.
@@ -53,7 +53,7 @@ class Selection:
 
 @dataclass(frozen=True, slots=True)
 class ClosedShard:
-    """A shard's part of a report.
+    """The figures and Merkle root computed for one shard (a group of nodes) in one epoch.
 
     Attributes:
         root: The root of its tree (see `sample_tree`); zero without samples.

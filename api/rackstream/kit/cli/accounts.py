@@ -94,7 +94,7 @@ def password_file_of(keystore: Path) -> Path:
 
 
 def unlock(alias: str, keystore: Path) -> bytes:
-    """The private key. The passphrase comes from the environment, a password file or the user."""
+    """Decrypt a keystore, with the passphrase from the environment, a password file or a prompt."""
     passphrase = os.environ.get(passphrase_variable(alias))
     if passphrase is None and password_file_of(keystore).exists():
         passphrase = read_text(password_file_of(keystore)).rstrip("\n")

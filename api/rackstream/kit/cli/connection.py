@@ -55,8 +55,8 @@ class Connection:
     current: Callable[[], Release] = contract_releases.newest
 
     read_notices: _ReadTerms | None = None
-    """A function that returns the notices of the clusters that a plan `invests_in`, as terms.
-    `cli/` supplies it, because the kit cannot import features."""
+    """Returns the notices of the clusters that a plan invests in, to show with its terms. It is
+    injected, because `kit` may not import features."""
 
     apply_url: str | None = None
     """The platform's page for applying for admission."""
@@ -65,13 +65,13 @@ class Connection:
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
     ) -> list[str]:
-        """Build the flags for `Connection.options`, masking any URL that may contain a secret."""
+        """Build the flags that repeat this connection. URLs with secrets are masked."""
         given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
     def complete_hints(self, text: str) -> str:
-        """Add `options` to each command in backticks, so that it can be pasted as it is. Also
-        insert the URL of the admission page."""
+        """Append the connection's flags to each command quoted in `text`, so that it can be pasted.
+        Also insert the URL of the admission page."""
         if self.apply_url:
             text = text.replace(HOW_TO_APPLY, f"Apply at {self.apply_url}")
 
@@ -144,7 +144,7 @@ async def chain_id_of(urls: Sequence[str]) -> int:
 async def open_platform(
     connection: Connection, check: Check, warn: Callable[[str], None]
 ) -> Platform:
-    """The deployment on the connection's chain. The caller closes its client.
+    """Connect to the chain, load the deployment record and verify it. The caller closes the client.
 
     Raises WrongChain, DeploymentMissing, or RecordMismatch if record and chain differ.
     """
@@ -205,7 +205,7 @@ def _chain_id_variable() -> int | None:
 
 
 def _url_of_network(network: str) -> str:
-    """The node in one of ape's network choices, such as `base:sepolia:https://…`."""
+    """Return the node URL for one of ape's network choices, such as `base:sepolia:https://…`."""
     if url := re.search(r"[a-z]+://.*", network):
         return url[0]
     if find_spec("ape") is None:

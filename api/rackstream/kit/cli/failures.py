@@ -16,7 +16,7 @@ from rackstream.redaction import redacted
 
 @dataclass
 class Report:
-    """Reports a command's errors. `complete` adds connection options to the hints in a message."""
+    """Holds `complete`, which adds the connection's flags to the hints in error messages."""
 
     complete: Callable[[str], str] = str
 

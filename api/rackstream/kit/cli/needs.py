@@ -11,8 +11,8 @@ Check = Literal["code", "sources", "none"]
 
 @dataclass(frozen=True)
 class Needs:
-    """A verb's requirements besides its options. `signer` says who may sign; None if it only
-    reads."""
+    """What a command needs besides its options. `signer` describes who may sign; it is None for a
+    command that only reads."""
 
     signer: str | None = None
     has_account: bool = False

@@ -31,7 +31,7 @@ READ_NOTICES: Final = "rackstream.read_notices"
 """The key of `read_notices` in click's `ctx.meta`. ape already uses `ctx.obj`."""
 
 SHELL_VARIABLES: Final = "rackstream.shell_variables"
-"""The key in `meta` for the names of the variables that were set when the command began."""
+"""The key in click's `ctx.meta` for the environment variables that the user's shell had set."""
 
 SETTINGS: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
@@ -47,8 +47,7 @@ class PlainCommand(click.Command):
 
 
 class Group(click.Group):
-    """Lists its commands in the order of their declaration, and suggests one for a mistyped
-    name."""
+    """A click group that lists commands in declaration order, and suggests fixes for typos."""
 
     command_class = PlainCommand
 
@@ -120,13 +119,13 @@ class Verb(click.Command):
 
 
 class Noun(Group):
-    """A group of verbs."""
+    """A group of commands, such as `trade`. Declare them with `reads` and `sends`."""
 
     def __init__(self, name: str, summary: str) -> None:
         super().__init__(name, help=summary, context_settings=SETTINGS)
 
     def noun(self, name: str, summary: str) -> Noun:
-        """A group within this one, as `spec` in `rackstream cluster spec apply`."""
+        """Add a nested group, such as `spec` in `rackstream cluster spec apply`."""
         inner = Noun(name, summary)
         self.add_command(inner)
         return inner

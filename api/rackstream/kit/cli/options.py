@@ -21,7 +21,7 @@ DOCUMENT_HELP: Final = "The legal document's SHA-256, or a text of up to 32 byte
 
 
 class SixDecimals(click.ParamType):
-    """An amount, converted to millionths. A "$" is accepted only if `is_dollars`."""
+    """Parses an amount of dollars or shares into millionths. Only dollars may have a "$"."""
 
     name = "number"
 
@@ -49,7 +49,7 @@ class InputFile(click.Path):
         super().__init__(dir_okay=False, path_type=Path)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        # The path names the home directory of an unknown user.
+        # `expanduser` raises if the path names an unknown user's home directory.
         with suppress(RuntimeError):
             value = Path(value).expanduser()
         return super().convert(value, param, ctx)
@@ -138,7 +138,7 @@ def again_option(function: Function) -> Function:
 
 
 def json_option(function: Function) -> Function:
-    """`--json`, for commands that need no chain. Verbs get it from their noun."""
+    """Add `--json` to a command that needs no chain. A `Verb` already has it."""
     return click.option("--json", "is_json", is_flag=True, help="Print the result as JSON.")(
         function
     )

@@ -60,7 +60,8 @@ class _Stopped(Exception):
 
 
 class Run(Observer):
-    """The context of a running verb. If `asks` is False, plans are sent without confirmation."""
+    """One run of a command: gives it the platform and account, sends its plans and prints its
+    output. If `asks` is False, plans are sent without confirmation."""
 
     def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
         self.platform = platform
@@ -141,8 +142,7 @@ class Run(Observer):
         return await send_plan(self.platform, plan, signer, deployer=deployer, observer=self)
 
     def sign(self, typed_data: Mapping[str, Any], *terms: str) -> Signature:
-        """Show what a message (EIP-712) means, ask, and sign it. With `--dry-run`, the command ends
-        here."""
+        """Show `terms`, ask, and sign an EIP-712 message. `--dry-run` ends the command here."""
         if self.mode.sender is not None:
             raise click.UsageError("this signs a message, which needs --account instead of --from")
         self._terms += terms
@@ -245,8 +245,7 @@ class Run(Observer):
     # -- output -----------------------------------------------------------------------------------
 
     def say(self, text: str, **fields: object) -> None:
-        """Print a result. With `--json`, `fields` are added to the document; name them in
-        camelCase."""
+        """Print a result. With `--json`, add `fields` (in camelCase) to the document instead."""
         self._result |= fields
         self.messages.append(text)
         self._print(text, is_result=not self.mode.is_json)
@@ -256,11 +255,12 @@ class Run(Observer):
         self._result |= fields
 
     def warn(self, text: str) -> None:
-        """Print something that is not the result."""
+        """Print a warning or progress message to standard error."""
         self._print(text, is_result=False)
 
     def show(self, document: object, *parts: RenderableType) -> None:
-        """Print a reader's result: `document` with `--json`, otherwise tables and texts.
+        """Print a command's result: `document` with `--json`, otherwise the tables and texts in
+        `parts`.
 
         The document is made of JSON models, dataclasses, mappings and lists.
         """

@@ -16,8 +16,8 @@ _LONGEST_WORD: Final = 22
 
 
 class _FittingTable(Table):
-    """Narrows its columns down to their longest words. If that is not enough, it prints each row as
-    a list of names and values."""
+    """A table that narrows its columns to fit the terminal, without breaking words. If it still
+    does not fit, each row is printed as a list of names and values."""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         sizes = [

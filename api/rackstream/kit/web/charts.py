@@ -117,8 +117,10 @@ def steps(
 
 
 def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
-    """Draw a stacked bar for each slot, from named amounts in 10⁻⁶ dollars, the first on top. The
-    last slot is still running. Negative amounts appear only in the table beside the chart."""
+    """Draw a stacked bar chart. Each column maps names to 10⁻⁶ dollars, the first on top.
+
+    The last column is drawn as unfinished. Negative amounts are not drawn.
+    """
     lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
     height, whole, body = 150, lines[-1], ""
     whole_width = 100 * len(columns)
@@ -157,8 +159,11 @@ def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
 def strips(
     rows: Mapping[str, Sequence[tuple[int, int, int]]], ends: tuple[str, str], text: str
 ) -> str:
-    """Draw a strip for each row, with a cell for each slot's time in service, lost and busy. Busier
-    cells are darker. Lost time has the warning colour."""
+    """Draw a heat map of GPU use, with one strip per row.
+
+    Each cell is (time in service, downtime, busy time). Busier cells are darker, and downtime has
+    the warning colour.
+    """
     paths: dict[str, str] = defaultdict(str)
     names, top, slots = "", 0, max(map(len, rows.values()))
     # The gaps between cells are equally wide, however few there are.
@@ -189,7 +194,7 @@ def _ends(ends: tuple[str, str], height: int) -> str:
 
 
 def _round_values(highest: float) -> range:
-    """Return at most four round values from zero to `highest` or above."""
+    """Choose up to four round axis values, from zero to at least `highest`."""
     sizes = (digit * 10**power for power in count() for digit in (1, 2, 5))
     step = next(size for size in sizes if 3 * size >= highest)
     return range(0, max(ceil(highest), 1) + step, step)

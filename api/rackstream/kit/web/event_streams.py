@@ -35,7 +35,7 @@ _READ_AT_A_TIME: Final = 2
 
 
 class FollowedState(NamedTuple):
-    """An answer, and the parts of it whose change triggers an event."""
+    """The current API answer for an event stream. An event is sent whenever `news` changes."""
 
     answer: BaseModel
     news: object
@@ -57,8 +57,9 @@ class BlockSource(Protocol[_Reading_co]):
 
 
 class EventStreams(Generic[_Reading]):
-    """The open streams of one server, at most `limit`. They look for a new final block every
-    `poll_seconds` and end when `stopping` is set. Clients then connect again by themselves.
+    """Serves up to `limit` streams of server-sent events, polling for new final blocks.
+
+    The streams end when `stopping` is set, and clients then reconnect by themselves.
     """
 
     def __init__(
@@ -132,7 +133,7 @@ class EventStreams(Generic[_Reading]):
 
 
 class _EventStreamResponse(StreamingResponse):
-    """Calls `on_end` however the response ends, even if it never started."""
+    """A streaming response that always calls `on_end`, even if it never started."""
 
     def __init__(self, events: AsyncIterator[str], on_end: Callable[[], None]) -> None:
         # Without this header, nginx would buffer the events.

@@ -12,20 +12,20 @@ from rackstream.kit.web.site import Site
 
 
 class NoHistory(NotFound):
-    """This server has no index of past events."""
+    """A request needs the index of past events, which this server does not have."""
 
     code = "no-history"
 
 
 def index_for_api(site: Site) -> IndexQueries:
-    """The index's queries, for a REST route. Raises NoHistory if the site has no index."""
+    """Return the event index for a REST route. Raises NoHistory if the server has no database."""
     if (queries := site.find(IndexQueries)) is None:
         raise NoHistory("this server has no database, so it only knows the present state")
     return queries
 
 
 def index_for_page(site: Site) -> IndexQueries:
-    """The index's queries. Raises 404 if the site has no index."""
+    """Return the event index for a page. Responds with 404 if the server has no database."""
     if (queries := site.find(IndexQueries)) is None:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     return queries

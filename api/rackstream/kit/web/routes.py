@@ -23,9 +23,10 @@ _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
 
 class Routes:
-    """The routes of the feature in `folder`, which also has its `templates/` and `examples.json`.
+    """Collects a feature's web pages, wallet routes and REST routes.
 
-    `tag` is its section in the API's documentation. All templates can use its `filters`.
+    `folder` holds its `templates/` and `examples.json`. `tag` is its section in the API's
+    documentation. `filters` are added to all templates.
     """
 
     def __init__(
@@ -50,7 +51,7 @@ class Routes:
         return self.pages.api_route(path, methods=["GET", "HEAD"])
 
     def wallet(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a wallet route below `/portfolio/{address}`. It returns `next_step`."""
+        """Declare a route below `/portfolio/{address}` that returns a transaction to sign."""
         return self.wallets.get(path)
 
     def api(
@@ -86,7 +87,7 @@ class Routes:
         return add
 
     def events(self, path: str, summary: str, *errors: int) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a route that streams events with the data of its parent path."""
+        """Declare a stream of server-sent events, which carry the same data as the parent path."""
         data = json.dumps(self.examples[path.removesuffix("/events")], separators=(",", ":"))
         example = f"id: 1-{'5d' * 8}\ndata: {data[:60]}…\n\n"
         responses: dict[int | str, dict[str, Any]] = {

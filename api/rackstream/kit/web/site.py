@@ -23,7 +23,7 @@ _Reader = TypeVar("_Reader")
 
 
 class AtBlock(Protocol):
-    """Figures that belong to one block."""
+    """Any result that was read at one block."""
 
     @property
     def block(self) -> Block: ...
@@ -43,7 +43,8 @@ class Notices(Protocol):
 
 
 class Site:
-    """The routes' shared state. `readers` are found by class. Template names must be unique."""
+    """What all routes share: the platform, clock, templates, and readers looked up by class.
+    Template names must be unique across features."""
 
     def __init__(
         self,
@@ -80,7 +81,7 @@ class Site:
         return self._readers.get(kind)
 
     def render(self, template: str, **values: object) -> str:
-        """A part of a page, as HTML."""
+        """Render a template as HTML."""
         return self._templates.get_template(template).render(**values)
 
     def page(
@@ -107,7 +108,7 @@ def site_of(request: Request) -> Site:
 
 
 def since_block(request: Request) -> int:
-    """The query's `since`: the block of the page's last transaction, or 0."""
+    """Parse the query parameter `since`: the block of the visitor's last transaction, or 0."""
     text = request.query_params.get("since", "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 20 else 0
 

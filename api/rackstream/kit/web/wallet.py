@@ -50,7 +50,7 @@ _MAX_CLUSTER_ID: Final = 2**32 - 1
 
 
 class WalletRoute(APIRoute):
-    """Returns errors as problem documents, whose `detail` the page shows."""
+    """A route that turns errors into problem documents, with a `detail` for the page to show."""
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         handle = super().get_route_handler()
@@ -68,7 +68,7 @@ class WalletRoute(APIRoute):
 
 
 async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
-    """Answer with a plan's first step, its `review` as HTML, and its terms as lines of `text`.
+    """Respond with a plan's next transaction for the wallet to sign, and the terms to review.
 
     If the answer says `hasMore`, the script requests the plan again after the step, with the
     answer's `fields` in the query. `web/outcomes.py` must know the step's function.
@@ -161,7 +161,7 @@ def wallet_answer(**content: object) -> Response:
 
 
 def parse_clusters(text: str) -> list[ClusterId]:
-    """Cluster ids, separated by commas."""
+    """Parse a comma-separated list of cluster ids."""
     parts = text.split(",")
     if not all(part.isascii() and part.isdecimal() and len(part) <= 10 for part in parts):
         raise Malformed("clusters", text, "cluster ids, separated by commas")
@@ -193,7 +193,7 @@ def chosen(offer: str) -> str:
 
 @contextmanager
 def typed() -> Iterator[None]:
-    """Reports a mistake in a form's field as a sentence."""
+    """Turn an invalid form field into a TransactionRefused with a sentence for the page."""
     try:
         yield
     except InvalidInput as error:

@@ -30,8 +30,9 @@ async def get_lease_statement(
         int, Query(ge=0, le=UINT32_MAX, description="Only hours before this epoch.")
     ] = UINT32_MAX,
 ) -> schemas.LeaseStatementModel:
-    """Covers the lease's unsettled hours that are final on chain, at most 168. `Leases.settle`
-    takes a statement that a quorum of reporters has signed, and refunds the missing time.
+    """Returns this reporter's signed statement of the GPU time that a lease did not receive. It
+    covers up to 168 unsettled hours that are final on chain. Once a quorum of reporters has signed
+    it, `Leases.settle` refunds the missing time.
 
     The signature is EIP-712, in the domain ("Rackstream Leases", "1", chain id, Leases):
     `Statement(uint256 leaseId,uint32 fromEpoch,uint32 untilEpoch,uint64 missingGpuSeconds)`.

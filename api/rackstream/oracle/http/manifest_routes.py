@@ -34,8 +34,9 @@ class PageReceipt(Model):
     openapi_extra=_JSON_BODY,
 )
 async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
-    """A manifest of the GPUs under one node of the Merkle tree, at most 4,096, with that node's
-    `proof`. Send the nodes of one level in any order, until the answer has `isStored`."""
+    """Uploads one page of a large manifest: the GPUs under one Merkle tree node (at most 4,096) and
+    that node's `proof`. Send all nodes of one tree level, in any order, until `isStored` is
+    true."""
     reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
     return PageReceipt(is_stored=await reporter.manifests.put_page(ClusterId(cluster_id), body))
 
@@ -47,8 +48,9 @@ async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
     openapi_extra=_JSON_BODY,
 )
 async def post_difference(request: Request, cluster_id: ClusterIdPath) -> schemas.GpuSetReceipt:
-    """A manifest of the added GPUs, with `removed` (ids), `base` (the root of a manifest that the
-    reporter has) and the new `root`, which must be on chain. At most 4,096 GPUs in each list."""
+    """Uploads a manifest as changes to the manifest `base`, which the reporter must have. `gpus`
+    lists the added GPUs and `removed` the removed ids, at most 4,096 each. The new `root` must be
+    on chain."""
     reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
     root, gpus = await reporter.manifests.put_difference(ClusterId(cluster_id), body)
     return schemas.GpuSetReceipt(cluster_id=cluster_id, root=to_hex(root), gpus=gpus)
@@ -66,7 +68,7 @@ async def get_difference(
     base: Annotated[str, Query(description="The root of the manifest that the caller has.")],
     root: Annotated[str, Query(description="The root of the wanted manifest.")],
 ) -> Response:
-    """Returns the difference in the format that POST accepts, or 413 above 4,096 GPUs."""
+    """Returns the GPUs added and removed since `base`, or status 413 if there are over 4,096."""
     known, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
     roots = parse_digest(base, "base"), parse_digest(root, "root")
     earlier, table = [await known.table(cluster, digest) for digest in roots]

@@ -28,7 +28,7 @@ class Node(Model):
 
 
 class NodeList(Model):
-    """The totals of a cluster, and a page of its nodes."""
+    """A cluster's counts of nodes and GPUs, with one page of its nodes."""
 
     nodes: int
     gpus: int
@@ -49,7 +49,8 @@ async def get_nodes(
     offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Nodes to skip.")] = 0,
     limit: Annotated[int, Query(ge=1, le=1_000, description="Maximum number of nodes.")] = 100,
 ) -> NodeList:
-    """Lists silent nodes first, then by address. Above 4,096 GPUs, the data can be 30 s old."""
+    """Lists the nodes by address, starting with those that send no samples. For a cluster of over
+    4,096 GPUs, the data can be 30 s old."""
     reporter, cluster = reporter_of(request), ClusterId(cluster_id)
     if root is None:
         digest = await reporter.manifests.root_at(cluster, None)

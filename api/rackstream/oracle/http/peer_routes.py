@@ -51,8 +51,9 @@ async def get_batch_ids(
     epoch: EpochPath,
     cluster_ids: ClusterIdsQuery,
 ) -> schemas.BatchIds:
-    """The ids of the batches with samples of the epoch or of the 300 s before it, and of each
-    agent's first batch that declares the epoch complete. One list for all requested clusters."""
+    """Lists the ids of the batches needed to compute an epoch, for all requested clusters together.
+    They hold the samples of the epoch and of the 300 s before it. Each agent's first batch that
+    declares the epoch complete is included too."""
     clusters = {ClusterId(cluster_id) for cluster_id in cluster_ids}
     held = await reporter_of(request).listed_evidence.inventory(clusters, Epoch(epoch))
     return schemas.BatchIds(
@@ -69,9 +70,8 @@ async def get_batch_ids(
 async def get_batch(
     request: Request, batch_id: Annotated[HashPath, Path(alias="batchId")]
 ) -> Response:
-    """The batch is in canonical form, with its signature. The batches of a cluster of more than
-    4,096 GPUs are found by shard instead, once they are folded.
-    """
+    """Returns a signed batch as canonical JSON. For clusters of over 4,096 GPUs, batches that were
+    already compressed into blocks must be fetched by shard."""
     wanted = parse_digest(batch_id, "batchId")
     packed = await reporter_of(request).batches.packed([wanted])
     if wanted not in packed:
@@ -89,7 +89,8 @@ async def get_signatures(
     epoch: EpochPath,
     reporter_set_id: Annotated[int, Query(alias="reporterSetId", ge=0, le=UINT32_MAX)],
 ) -> schemas.SignedRoots:
-    """Lets a proposer complete a report whose proposer failed."""
+    """Lists this reporter's signatures for an epoch. A new proposer uses them to finish a report
+    after the previous proposer failed."""
     signed = await reporter_of(request).report_signer.signed_in(reporter_set_id, Epoch(epoch))
     return schemas.SignedRoots(
         signatures=[
@@ -113,7 +114,8 @@ async def get_claims(
     epoch: EpochPath,
     reporter_set_id: Annotated[int, Query(alias="reporterSetId", ge=0, le=UINT32_MAX)],
 ) -> schemas.Claims:
-    """Peers compare these to find reporters that sign different reports in one round."""
+    """Lists the signed reports that this reporter has seen for an epoch. Peers compare them to
+    catch a reporter that signs two different reports in one round."""
     detector = reporter_of(request).equivocation_detector
     reports = await detector.signed_reports(reporter_set_id, Epoch(epoch))
     return schemas.Claims(claims=[responses.claim(report) for report in reports])
@@ -126,7 +128,7 @@ async def get_claims(
     responses=documents("application/json", 400, 404, 422, 503),
 )
 async def get_proposal(request: Request, root: HashPath) -> Response:
-    """The clusters with their batches, sample roots and figures."""
+    """Returns a stored proposal: each cluster's batches, sample root and figures."""
     content = await reporter_of(request).agreements.proposal(parse_digest(root, "root"))
     if content is None:
         raise NotFound(f"this reporter does not know proposal {root}", value=root)
@@ -158,10 +160,12 @@ async def get_proposal(request: Request, root: HashPath) -> Response:
     ),
 )
 async def post_proposal(request: Request) -> schemas.ProposalAnswer:
-    """The reporter recomputes the report from the batches. If the result is the same, it signs.
+    """The reporter recomputes the proposed report from the batches, and signs if it matches.
+
     Otherwise it answers 409 with a `reason`: `wrong-set`, `not-a-reporter`, `not-proposer`,
     `not-over`, `wrong-round`, `not-next`, `other-rules`, `omitted`, `unknown-batch`, `not-closed`,
-    `differs` or `signed-another`. If `isPassing` is true, the same proposal may succeed soon."""
+    `differs` or `signed-another`. If `isPassing` is true, the same proposal may succeed soon.
+    """
     reporter = reporter_of(request)
     signature = await reporter.proposal_validator.answer(
         await read_body(request, MAX_PROPOSAL_BYTES)

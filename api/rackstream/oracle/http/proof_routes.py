@@ -30,7 +30,7 @@ _PDI: Final = "^[0-9A-F]{16}$"
 
 
 class Challenge(Model):
-    """A reporter's contribution to an hour's nonces."""
+    """A reporter's signature of an hour. Agents derive the chips' nonce from these signatures."""
 
     epoch: int
     reporter: Account
@@ -40,7 +40,7 @@ class Challenge(Model):
 
 
 class ReportVerdict(Model):
-    """The result of one chip's report."""
+    """The result of verifying one chip's attestation report."""
 
     gpu_id: Hash
     refusal: str | None = Field(description="Why it was refused; null if it is valid.")
@@ -82,7 +82,7 @@ class HeldChip(Model):
 
 
 class HeldChips(Model):
-    """The requested chips that a cluster holds."""
+    """The requested chips that currently count for a cluster."""
 
     chips: list[HeldChip]
 
@@ -98,9 +98,8 @@ async def get_challenge(
     epoch: EpochPath,
     cluster_id: Annotated[int | None, Query(alias="clusterId", ge=1, le=UINT32_MAX)] = None,
 ) -> Challenge:
-    """The challenge is available from the hour's start (`in-the-future` before) until two hours
-    after it (`backdated` later).
-    """
+    """Returns this reporter's challenge for an hour. It fails with `in-the-future` before the hour
+    begins, and with `backdated` from two hours after the hour ends."""
     reporter, is_needed, spread_ms = reporter_of(request), True, 0
     signature = await reporter.proof_intake.challenge(Epoch(epoch))
     if cluster_id is not None:
@@ -157,10 +156,9 @@ async def get_unproven(
     epoch: EpochPath,
     shard: Annotated[int | None, Query(ge=0, lt=SHARDS)] = None,
 ) -> UnprovenGpus:
-    """The list is based on the proofs that this reporter has. Until the hour is reported, more can
-    arrive. A cluster with more than 4,096 GPUs must be asked for by `shard`: the first byte of
-    agents' addresses.
-    """
+    """Lists the GPUs without a valid proof at this reporter. More proofs can arrive until the hour
+    is reported. For a cluster of over 4,096 GPUs, pass `shard`: the first byte of agents'
+    addresses."""
     reporter, hour = reporter_of(request), (ClusterId(cluster_id), Epoch(epoch))
     if epoch > (now := reporter.current_epoch()):
         raise InTheFuture("the epoch's start", epoch * EPOCH_MS, now * EPOCH_MS)
@@ -194,7 +192,8 @@ async def get_chips(
     request: Request,
     pdi: Annotated[list[Annotated[str, Field(pattern=_PDI)]], Query(max_length=256)],
 ) -> HeldChips:
-    """Takes at most 256 chips, and lists those that count for a cluster now."""
+    """Looks up which cluster each chip currently counts for. Unclaimed chips are left out. At most
+    256 chips per request."""
     reporter = reporter_of(request)
     return HeldChips(
         chips=[
@@ -217,7 +216,7 @@ async def get_chips(
     responses=problems(404, 422, 503),
 )
 async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) -> HeldChip:
-    """Returns 404 if no cluster holds the chip."""
+    """Returns the cluster that the chip currently counts for, or 404 if there is none."""
     for chip in (await get_chips(request, [pdi])).chips:
         return chip
     raise NotFound(f"no cluster holds the chip {pdi}", value=pdi)
@@ -233,7 +232,7 @@ async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) ->
 async def get_proof(
     request: Request, proof_id: Annotated[str, Path(alias="id", max_length=66)]
 ) -> Response:
-    """A proof's id is the digest that the agent signed."""
+    """Returns a stored proof by its id, which is the digest that the agent signed."""
     for body in await reporter_of(request).proofs.bodies([parse_digest(proof_id, "id")]):
         return Response(body, media_type="application/json")
     raise NotFound(f"this reporter has no proof {proof_id}", value=proof_id)
@@ -249,8 +248,8 @@ async def get_proof(
 async def get_proof_ids(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """Returns the ids, 32 bytes each, of the hour's proofs and of the claims to contested chips.
-    The response is empty for an unknown root."""
+    """Returns the 32-byte ids of the proofs behind a shard's root. They include older proofs that
+    decide between competing claims to a chip. The response is empty for an unknown root."""
     found = await reporter_of(request).closed_shards.part(
         "proof_ids", ClusterId(cluster_id), Epoch(epoch), shard, parse_digest(root, "root")
     )
@@ -267,8 +266,9 @@ async def get_proof_ids(
 async def get_shard_proofs(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """The proofs, an empty line, and the batches: one a line, as their agents signed them. They
-    come together because reporters can reach one root with different proofs and batches."""
+    """Returns a shard's signed proofs, an empty line, and its signed batches, one per line. They
+    are served together, because another reporter may reach the same root from other proofs and
+    batches."""
     batches = await get_shard_batches(request, epoch, cluster_id, shard, root)
     ids = (await get_proof_ids(request, epoch, cluster_id, shard, root)).body
     bodies = await reporter_of(request).proofs.bodies(split_roots(bytes(ids)))

@@ -25,12 +25,12 @@ from rackstream.service.web.cluster_models import Meters, Specification
 from rackstream.store.posted_reports import CountedEpoch
 from rackstream.types import BPS, MAX_SPREAD_MS, ClusterId
 
-# With eight GPUs a node, a reporter then gets some 500 batches a second.
+# Spreads the agents' sending so that a reporter gets about 500 batches (of 8 GPUs) a second.
 _GPUS_PER_SPREAD_MS: Final = 4
 
 
 def receipt(accepted: Accepted) -> dict[str, object]:
-    """The fields of `schemas.BatchReceipt`. A Pydantic model would make each batch 10 % slower."""
+    """Build a `schemas.BatchReceipt` as a plain dict. The model would slow each batch by 10 %."""
     batch = accepted.batch
     return {
         "batchId": to_hex(accepted.id),

@@ -71,8 +71,8 @@ operations = APIRouter(tags=["operations"])
     ),
 )
 async def put_gpus(request: Request, cluster_id: ClusterIdPath) -> schemas.GpuSetReceipt:
-    """Needs no authorisation: a manifest is accepted if its Merkle root is the cluster's current or
-    scheduled `gpuSetRoot` on chain. At most 64 MiB: submit a larger one in pages."""
+    """Uploads a cluster's manifest. Anybody may do so, but its Merkle root must be the current or
+    scheduled `gpuSetRoot` on chain. Submit a manifest of more than 64 MiB in pages."""
     reporter = reporter_of(request)
     root, gpus = await reporter.manifests.put(
         ClusterId(cluster_id), await read_body(request, MAX_MANIFEST_BYTES)
@@ -86,7 +86,7 @@ async def get_clusters(
     offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Clusters to skip.")] = 0,
     limit: Annotated[int, Query(ge=1, le=100, description="Maximum number of clusters.")] = 50,
 ) -> schemas.ClusterList:
-    """Sorted by id, with each cluster's newest figures on chain."""
+    """Lists the clusters by id, each with its newest figures on chain."""
     total, found = await reporter_of(request).queries.clusters(offset, limit)
     return schemas.ClusterList(
         total=total, offset=offset, clusters=[responses.summary(overview) for overview in found]
@@ -95,7 +95,7 @@ async def get_clusters(
 
 @clusters.get("/v1/clusters/{id}", summary="One cluster", responses=problems(404, 422, 503))
 async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> schemas.ClusterModel:
-    """Specification, on-chain meters, and the time up to which each agent has sent samples."""
+    """Returns a cluster's specification, its on-chain meters, and each agent's progress."""
     return responses.cluster(await reporter_of(request).queries.cluster(ClusterId(cluster_id)))
 
 
@@ -126,12 +126,13 @@ async def get_metrics(
         bool, Query(alias="byGpu", description="List each GPU; GPUs × points ≤ 10,000.")
     ] = False,
 ) -> schemas.MetricSeries:
-    """Computed from this reporter's samples with the same formulas as reports. At most 1,000
-    points and 31 days; the series ends at the current time. GPUs without samples count as down.
+    """Returns a cluster's figures as a time series, computed from this reporter's samples with the
+    same formulas as reports. GPUs without samples count as down. A series has at most 1,000 points
+    and 31 days, and never extends into the future.
 
-    If `from` and `step` are multiples of 300, closed hours are read from stored sums. Other times
-    are computed from at most 500,000 samples. If they have more, the series has only the closed
-    hours."""
+    If `from` and `step` are multiples of 300, closed hours are read from stored sums. The rest is
+    computed from raw samples, and is left out if that needs more than 500,000 of them.
+    """
     points = await reporter_of(request).time_series.points(
         ClusterId(cluster_id), from_, to, step, by_gpu=by_gpu
     )
@@ -184,8 +185,8 @@ async def get_report(
         ),
     ] = None,
 ) -> schemas.ReportModel:
-    """Figures, signatures, transaction, and the Merkle proof from the cluster's leaf to the root on
-    chain.
+    """Returns a cluster's figures for an epoch, with the reporters' signatures, the transaction,
+    and the Merkle proof that links the figures to the root on chain.
 
     With `gpu` and `atMs`, also the proof from that sample to the report's sample root: the two
     proofs show on chain what was measured. With `gpu` alone, the proofs for the GPU's first and
@@ -222,8 +223,9 @@ async def get_gpus(
         Query(ge=0, le=UINT32_MAX, description="Only this page, from 0; `pages` is their number."),
     ] = None,
 ) -> Response:
-    """The current manifest, or the one with `root` or of `epoch`, in canonical form. Pages have
-    4,096 GPUs. They, and a manifest of more than 250,000 GPUs, are sorted by agent instead."""
+    """Returns the current manifest, or the one selected by `root` or `epoch`. A page has up to
+    4,096 GPUs. GPUs are sorted by id, but by agent in pages and in manifests of over 250,000
+    GPUs."""
     manifests, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
     if agent is not None and page is not None:
         raise Incoherent("the GPUs of one agent have no pages", value=page)
@@ -304,6 +306,6 @@ async def get_readyz(request: Request) -> Response:
     responses=documents(CONTENT_TYPE),
 )
 async def get_prometheus(request: Request) -> Response:
-    """Text format, version 0.0.4."""
+    """Returns the reporter's metrics in the Prometheus text format, version 0.0.4."""
     reporter: Reporter = request.app.state.reporter
     return Response(reporter.metrics.text(), media_type=CONTENT_TYPE)

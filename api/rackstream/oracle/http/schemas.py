@@ -51,7 +51,7 @@ class GpuSetReceipt(Model):
 
 
 class Figures(Model):
-    """The measurements of a period."""
+    """GPU time and energy measured over a period."""
 
     contracted_gpu_seconds: int = Field(description="Registered GPUs × seconds in service.")
     available_gpu_seconds: int = Field(
@@ -95,7 +95,7 @@ class MetricSeries(Model):
 
 
 class QualityHour(Model):
-    """One epoch of a cluster."""
+    """A cluster's busy GPU time and customer payments in one epoch."""
 
     epoch: int = Field(description="The hour of Unix time, counted from 1970.")
     from_: int = Field(alias="from", description="Start of the epoch, Unix seconds.")
@@ -154,7 +154,7 @@ class ClusterList(Model):
 
 
 class AgentProgress(Model):
-    """The last batch up to which this reporter has all of an agent's batches."""
+    """An agent's progress: this reporter has all of its batches up to `sequence`."""
 
     agent: Account
     sequence: Uint64

@@ -34,9 +34,8 @@ ShardPath = Annotated[
 async def get_shard_roots(
     request: Request, epoch: EpochPath, cluster_ids: ClusterIdsQuery
 ) -> schemas.ShardRoots:
-    """The roots cover all batches that this reporter has. Only clusters whose report of this epoch
-    is due are listed.
-    """
+    """Returns each shard's Merkle root, computed from all batches that this reporter has. Only
+    clusters whose report for this epoch is due are listed."""
     found = await reporter_of(request).sharded_evidence.due_roots(
         {ClusterId(cluster_id) for cluster_id in cluster_ids}, Epoch(epoch)
     )
@@ -88,8 +87,8 @@ async def get_shard_batches(
 async def post_wanted_batches(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath
 ) -> Response:
-    """The request lists the sample roots of at most 5,000 batches, 32 bytes each. The response has
-    one batch per line. It ends after 32 MiB: ask again for the rest."""
+    """Returns the signed batches whose sample roots are in the request, one per line. Send at most
+    5,000 roots of 32 bytes each. The response is cut off at 32 MiB: request the rest again."""
     roots = await read_body(request, 32 * MAX_BATCHES_ASKED)
     if len(roots) % 32:
         raise Malformed("body", roots, "roots of 32 bytes each")

@@ -128,7 +128,7 @@ class Metrics(SendingMetrics):
             self._agreements.labels(outcome)
 
     def expect_peers(self, peers: Collection[str], reasons: Collection[str]) -> None:
-        """Start the series of these peers at 0."""
+        """Create these peers' counters at 0, so that Prometheus notices their first increase."""
         for peer in peers:
             self.equivocations.labels(peer)
             for reason in reasons:

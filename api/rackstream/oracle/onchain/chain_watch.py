@@ -25,7 +25,7 @@ _Value = TypeVar("_Value")
 
 @dataclass(frozen=True, slots=True)
 class ChainSnapshot:
-    """The state at one block. `next_epochs`: each measured cluster's next epoch to report."""
+    """The reporters, and each cluster's next epoch to report, as of one block."""
 
     block: Block
     reporter_set_id: int
@@ -35,7 +35,7 @@ class ChainSnapshot:
 
 
 class ChainWatch:
-    """Caches the newest snapshot. `run` refreshes it periodically; `refresh` does so at once."""
+    """Polls the chain and caches the newest `ChainSnapshot` for all parts of the reporter."""
 
     def __init__(
         self, client: ChainClient, oracle: MetricsOracle, registry: ClusterRegistry

@@ -31,7 +31,7 @@ MAX_EPOCHS: Final = 48
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Finalizer:
-    """Finds the figures that this reporter has to finalize now."""
+    """Finds figures whose dispute window is over, when it is this reporter's turn to finalize."""
 
     account: Address
     watch: ChainWatch

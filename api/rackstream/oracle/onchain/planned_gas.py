@@ -1,4 +1,4 @@
-"""The transactions that a reporter expects to send in a day, before it has sent any."""
+"""Estimates a reporter's daily gas use, for use until it has a transaction history."""
 
 from __future__ import annotations
 

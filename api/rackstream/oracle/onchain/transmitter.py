@@ -37,7 +37,7 @@ _log = structlog.get_logger(__name__)
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Transmitter:
-    """Decides which transaction to send next. `run` is its loop."""
+    """Posts agreed reports on chain, and finalizes figures after their dispute window."""
 
     watch: ChainWatch
     clock: Clock
@@ -58,8 +58,7 @@ class Transmitter:
             self._wake.set()
 
     async def enqueue(self, report: AgreedReport) -> None:
-        """Queue a stored report for sending, also if a reorganisation removed it after it
-        settled."""
+        """Queue a stored report for posting, even if it was posted before a reorganisation."""
         await self.store.reopen(report.reporter_set_id, report.root)
         self._wake.set()
 
@@ -81,7 +80,7 @@ class Transmitter:
                 continue
 
     async def run_once(self) -> None:
-        """Work on posting the oldest due report. If none is due, work on finalizing figures."""
+        """Take one step to post the oldest due report, or else to finalize figures."""
         self._is_idle = False
         await self.sender.record_outcomes()
         unsettled = await self.agreements.unsettled()
@@ -99,8 +98,7 @@ class Transmitter:
         self._is_idle = not unsettled and call is None
 
     async def has_forgotten(self, first_block: int) -> bool:
-        """Whether the database has lost data: it lacks a report transaction sent by this
-        account."""
+        """Detect a database that has lost data: it lacks a report that this account posted."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.store.signed_with(account, nonce - 1):

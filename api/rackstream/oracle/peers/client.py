@@ -32,7 +32,7 @@ from rackstream.types import (
     Signature,
 )
 
-# The whole GPU manifest of an earlier release is the largest response.
+# Sized for the largest response: a whole GPU manifest, which earlier releases send unpaged.
 MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 MAX_CLUSTERS_ASKED: Final = 256
@@ -40,7 +40,7 @@ MAX_CLUSTERS_ASKED: Final = 256
 
 MAX_BATCHES_ASKED: Final = 5_000
 MAX_LINES_BYTES: Final = 32 * 1024 * 1024
-"""The maximum size of a request for a shard's batches, and of its answer."""
+"""The maximum size of a response with a shard's batches."""
 
 _MAX_LINES: Final = 20_000
 _MAX_PROOFS: Final = 2_000_000
@@ -56,7 +56,7 @@ class Peer:
         self._client = client
 
     async def rule_schedule(self) -> RuleSchedule:
-        """The versions of the rules that the peer uses, even if it is not ready.
+        """Fetch the peer's schedule of rule versions. This works even while the peer is not ready.
 
         Raises PeerUnavailable, or Malformed (also if another reporter answers at this URL).
         """
@@ -67,8 +67,7 @@ class Peer:
         return parse_schedule(answer.get("rules"))
 
     async def batch_ids(self, clusters: Collection[ClusterId], epoch: Epoch) -> tuple[Digest, ...]:
-        """The ids of the batches from which the peer would compute the epoch. `clusters`: at most
-        MAX_CLUSTERS_ASKED."""
+        """Fetch the peer's batch ids for an epoch, for up to MAX_CLUSTERS_ASKED clusters."""
         answer = await self._json(
             f"/v1/peer/epochs/{epoch}/batches",
             {"clusterId": [str(cluster) for cluster in clusters]},
@@ -76,7 +75,7 @@ class Peer:
         return parse_ids(answer.get("batchIds"))
 
     async def batch(self, batch_id: Digest) -> bytes:
-        """A batch as its agent signed it."""
+        """Download a signed batch as JSON."""
         return await self._get(f"/v1/peer/batches/{to_hex(batch_id)}", limit=MAX_BATCH_BYTES)
 
     async def shard_roots(
@@ -96,7 +95,7 @@ class Peer:
     async def batch_roots(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """The sample roots of the batches from which a shard's root was computed, concatenated."""
+        """Fetch the concatenated sample roots of the batches behind a shard's root."""
         roots = await self._get(f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}")
         if len(roots) % 32:
             raise Malformed("answer", roots, "roots of 32 bytes each")
@@ -105,7 +104,7 @@ class Peer:
     async def proof_ids(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """The ids of the proofs behind a shard's root, concatenated."""
+        """Fetch the concatenated ids of the chip proofs behind a shard's root."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}/proof-ids"
         ids = await self._get(path, limit=32 * _MAX_PROOFS)
         if len(ids) % 32:
@@ -113,29 +112,28 @@ class Peer:
         return ids
 
     async def proof(self, proof_id: Digest) -> bytes:
-        """A proof as its agent signed it."""
+        """Download a signed chip proof as JSON."""
         return await self._get(f"/v1/peer/proofs/{to_hex(proof_id)}", limit=MAX_PROOF_BYTES)
 
     async def shard_batches(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, roots: Sequence[Digest]
     ) -> list[bytes]:
-        """Download a shard's batches by sample root, at most MAX_BATCHES_ASKED. Some may be
-        missing."""
+        """Download up to MAX_BATCHES_ASKED batches by sample root. Some may be missing."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/batches"
         return _lines(await self._get(path, limit=MAX_LINES_BYTES, body=b"".join(roots)))
 
     async def declarations(self, cluster_id: ClusterId, epoch: Epoch, shard: int) -> list[bytes]:
-        """The batches in which a shard's agents declare the epoch complete."""
+        """Download the batches in which a shard's agents declare the epoch complete."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/declarations"
         return _lines(await self._get(path, limit=MAX_LINES_BYTES))
 
     async def manifest_page(self, cluster_id: ClusterId, root: Digest, page: int) -> bytes:
-        """A page of a GPU set's manifest. A peer of an earlier release sends the whole manifest."""
+        """Download a page of a GPU manifest. Earlier releases send the whole manifest."""
         parameters = {"root": to_hex(root), "page": str(page)}
         return await self._get(f"/v1/clusters/{cluster_id}/gpus", parameters)
 
     async def manifest_difference(self, cluster_id: ClusterId, base: Digest, root: Digest) -> bytes:
-        """The difference between two manifests."""
+        """Download the changes between the manifests `base` and `root`."""
         parameters = {"base": to_hex(base), "root": to_hex(root)}
         return await self._get(f"/v1/clusters/{cluster_id}/gpus/difference", parameters)
 
@@ -156,19 +154,19 @@ class Peer:
         raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
 
     async def signed(self, reporter_set_id: int, epoch: Epoch) -> list[Mapping[str, Any]]:
-        """The reports that the peer signed for an epoch: unverified JSON."""
+        """Fetch the peer's own signatures for an epoch, as unverified JSON."""
         return await self._reports("signatures", reporter_set_id, epoch)
 
     async def claims(self, reporter_set_id: int, epoch: Epoch) -> list[Mapping[str, Any]]:
-        """The signed reports for an epoch that the peer has seen: unverified JSON."""
+        """Fetch all signed reports that the peer has seen for an epoch, as unverified JSON."""
         return await self._reports("claims", reporter_set_id, epoch)
 
     async def proposal(self, root: Digest) -> bytes:
-        """The clusters of the proposal with this root, as JSON."""
+        """Download the clusters of the proposal with this root, as JSON."""
         return await self._get(f"/v1/peer/proposals/{to_hex(root)}", limit=MAX_PROPOSAL_BYTES)
 
     async def propose(self, body: bytes) -> Signature:
-        """The peer's signature under a proposal. Raises ProposalRefused or PeerUnavailable."""
+        """Ask the peer to sign a proposal. Raises ProposalRefused or PeerUnavailable."""
         try:
             response = await self._client.post(self.url + "/v1/peer/proposals", content=body)
         except _FAILURES as error:

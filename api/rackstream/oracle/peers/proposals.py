@@ -46,8 +46,7 @@ MAX_PROPOSAL_BYTES: Final = 32 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class ClusterProposal:
-    """One cluster's part of a proposal: its batches or the roots of its shards, ascending, and the
-    figures computed from them."""
+    """One cluster's figures in a proposal, with the batch ids or shard roots behind them."""
 
     batch_ids: tuple[Digest, ...]
     report: ClusterReport
@@ -69,7 +68,7 @@ class Proposal:
 
     @cached_property
     def report(self) -> Report:
-        """The report as it is signed and posted."""
+        """The report that reporters sign and post on chain."""
         return Report(
             self.reporter_set_id,
             self.epoch,
@@ -83,11 +82,11 @@ class Proposal:
 
     @cached_property
     def content(self) -> bytes:
-        """The clusters as canonical JSON, as stored in the database."""
+        """The proposal's clusters, encoded as canonical JSON for storage."""
         return _canonical([_cluster_json(cluster) for cluster in self.clusters])
 
     def signed_json(self, signature: Signature, rules_version: int = FIRST_VERSION) -> bytes:
-        """The body of `POST /v1/peer/proposals`. `signature`: the proposer's, of the report."""
+        """Encode the proposal with its proposer's `signature`, for `POST /v1/peer/proposals`."""
         head = _canonical(
             {
                 "reporterSetId": self.reporter_set_id,
@@ -103,8 +102,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class SignedProposal:
-    """A proposal with its proposer's signature (parsed, not verified), and the version of the rules
-    with which it was computed."""
+    """A proposal with its proposer's unverified signature, and the rules version that it used."""
 
     proposal: Proposal
     signature: Signature
@@ -116,7 +114,7 @@ class SignedProposal:
 
 
 def parse_proposal(body: bytes) -> SignedProposal:
-    """The proposal in the body of a request.
+    """Parse a proposal from a request's body, without verifying its signature.
 
     Raises subclasses of InvalidInput, such as Incoherent if the root does not match the clusters.
     """
@@ -172,7 +170,7 @@ def _cluster(value: Mapping[str, Any]) -> ClusterProposal:
 
 
 def parse_ids(value: object) -> tuple[Digest, ...]:
-    """Parsed batch ids, ascending and without duplicates. Raises Malformed."""
+    """Parse a list of batch ids, sort it and remove duplicates. Raises Malformed."""
     return tuple(sorted({parse_digest(text, "batchIds") for text in parse_list(value, "batchIds")}))
 
 

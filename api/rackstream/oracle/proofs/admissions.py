@@ -28,7 +28,8 @@ _ALL: Final = Selection(b"", received_before_ms=2**62)
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Admissions:
-    """Decides which GPUs count. All methods raise UnknownCluster or Unavailable."""
+    """Decides which GPUs have valid chip proofs and so count in an hour. All methods raise
+    UnknownCluster or Unavailable."""
 
     watch: ChainWatch
     history: ChipHistory
@@ -39,14 +40,15 @@ class Admissions:
         self._manifests = 0
 
     async def are_needed(self, cluster_id: ClusterId, epoch: Epoch) -> bool:
-        """Whether the cluster's GPUs count in `epoch` only with proofs."""
+        """Whether the cluster's GPUs need chip proofs to count in `epoch`."""
         if not self.schedule.rules_at(epoch).needs_proofs:
             return False
         spec = await self.watch.spec(cluster_id, epoch)
         return required_family(spec.gpu_model, self.schedule, epoch) is not None
 
     async def fingerprints(self, cluster_id: ClusterId, epoch: Epoch) -> Callable[[int], list[int]]:
-        """Return a fingerprint for each shard, which changes whenever its admission may change."""
+        """Return a function that gives each shard's cache key. The key changes when new proofs,
+        claims or manifests could change which GPUs count."""
         if not await self.are_needed(cluster_id, epoch):
             return lambda _: []
         proofs, claims, manifests = await self.store.counts(cluster_id, epoch)
@@ -80,7 +82,7 @@ class Admissions:
     async def unproven(
         self, cluster_id: ClusterId, epoch: Epoch, gpus: Roster, shards: Collection[int]
     ) -> dict[GpuId, str]:
-        """The GPUs in service of these shards that do not count, each with the reason."""
+        """Find the GPUs in these shards that lack a valid proof. Maps each to the reason."""
         found: dict[GpuId, str] = {}
         for shard in shards:
             if (admission := await self.admit_shard(cluster_id, epoch, gpus, shard)) is None:

@@ -44,7 +44,7 @@ from rackstream.store.samples.proofs import ProofStore
 from rackstream.types import ClusterId, Epoch, Signature
 
 MAX_PROOFS_OF_GPU: Final = 8
-"""The maximum proofs for one GPU in an hour. An agent that fails tries seven times."""
+"""The maximum proofs for one GPU in an hour. An agent that keeps failing makes seven attempts."""
 
 MAX_WAITING: Final = 256
 """The maximum proofs from agents that wait for an answer."""
@@ -52,7 +52,7 @@ MAX_WAITING: Final = 256
 # The maximum proofs in progress. More would starve samples and reports of database connections.
 _PARALLEL: Final = 4
 
-# Agents spread their proofs over this time for each GPU of the cluster, up to half an hour.
+# Agents get this much time per GPU of the cluster to send their proofs, up to half an hour.
 _SPREAD_MS_PER_GPU: Final = 2
 
 _Arguments = TypeVarTuple("_Arguments")
@@ -60,7 +60,7 @@ _Result = TypeVar("_Result")
 
 
 class Runner(Protocol):
-    """Calls a pure function outside the event loop, for a cluster with this many GPUs."""
+    """Runs a pure function off the event loop: in a process if `gpus` is large, else a thread."""
 
     async def run(
         self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
@@ -76,10 +76,8 @@ class Need(NamedTuple):
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ProofIntake:
-    """The only writer of proofs.
-
-    `domain` comes from `agent_domain`.
-    """
+    """Issues hourly challenges, and verifies and stores the agents' chip proofs. `domain` comes
+    from `agent_domain`."""
 
     watch: ChainWatch
     clock: Clock
@@ -98,7 +96,7 @@ class ProofIntake:
         self._turns = asyncio.Semaphore(_PARALLEL)
 
     async def challenge(self, epoch: Epoch) -> Signature:
-        """This reporter's challenge. Raises InTheFuture, Backdated or Unavailable."""
+        """Sign the challenge for `epoch`. Raises InTheFuture, Backdated or Unavailable."""
         await self._check_begun(epoch)
         oldest = epoch_at(self.clock.now()) - LATE_EPOCHS
         if epoch < oldest:
@@ -112,16 +110,14 @@ class ProofIntake:
             return self._challenges[epoch]
 
     async def need(self, cluster_id: ClusterId, epoch: Epoch) -> Need:
-        """Whether a cluster needs proofs in an epoch that has begun. Raises UnknownCluster or
-        Unavailable."""
+        """Whether a cluster needs proofs in `epoch`. Raises UnknownCluster or Unavailable."""
         family = await self._family(cluster_id, epoch)
         gpus = (await self.watch.spec(cluster_id, epoch)).gpu_count
         is_needed = family is not None and epoch >= self._open_from(cluster_id)
         return Need(is_needed, min(gpus * _SPREAD_MS_PER_GPU, EPOCH_MS // 2))
 
     async def submit(self, body: bytes) -> JudgedProof:
-        """Accept a proof from its agent. Raises the error of the first check that fails, or
-        Unavailable."""
+        """Verify and store an agent's proof. Raises the error of the first failed check."""
         if self._waiting >= MAX_WAITING:
             raise Overloaded("proofs wait", self._waiting, MAX_WAITING)
         self._waiting += 1

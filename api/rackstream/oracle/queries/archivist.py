@@ -58,7 +58,7 @@ _PARALLEL_SHARDS: Final = 2
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Archivist:
-    """Archives and deletes old hours. `run` is its loop."""
+    """Moves old samples to the archive, and deletes those past the retention period."""
 
     archive: Archive | None
     retention_days: int | None
@@ -129,7 +129,8 @@ class Archivist:
     async def _final(
         self, cluster_id: ClusterId, first: int, until: int
     ) -> AsyncIterator[CountedEpoch]:
-        """Yield the sharded epochs in [first, until). Stop at the first that is not final."""
+        """Yield the reported epochs in [first, until), stopping at the first that is not final.
+        Epochs from before the rules had shards are skipped."""
         cluster = await self.watch.cluster(cluster_id)
         first = max(first, cluster.first_epoch, self.history.since_ms // EPOCH_MS)
         for epoch in range(first, until)[:_MAX_EPOCHS]:

@@ -44,7 +44,7 @@ _MEASURE_SECONDS: Final = 10.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class LeaseStatements:
-    """This reporter's statements. `run` is its loop."""
+    """Measures the GPU time that leases did not receive, and signs statements of it."""
 
     watch: ChainWatch
     reader: LeaseReader
@@ -93,8 +93,7 @@ class LeaseStatements:
         self._measured = {}
 
     async def run(self) -> None:
-        """Precompute unsettled lease hours, so that requests need not wait. Runs until
-        cancelled."""
+        """Keep measuring unsettled lease hours in advance, so that requests need not wait."""
         while True:
             try:
                 await self._measure_ahead()
@@ -126,7 +125,8 @@ class LeaseStatements:
     async def _hour(
         self, book: LeaseBook, cluster_id: ClusterId, epoch: Epoch
     ) -> Mapping[int, int] | None:
-        """The missing GPU-seconds by lease id; None if the hour cannot be stated now."""
+        """Return an hour's undelivered GPU seconds by lease id, cached. None if the hour is not
+        final or its samples are missing."""
         measured, key = self._measured, (cluster_id, epoch)
         if key not in measured:
             async with self._measuring:

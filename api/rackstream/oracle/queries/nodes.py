@@ -27,7 +27,7 @@ class NodeQueries:
     async def page(
         self, cluster_id: ClusterId, root: Digest, offset: int, limit: int
     ) -> NodeStates:
-        """The nodes of the manifest with `root`. Raises GpuSetUnknown or StoreUnavailable."""
+        """List a page of a manifest's nodes. Raises GpuSetUnknown or StoreUnavailable."""
         table = await self._manifests.table(cluster_id, root)
         if len(table) <= LARGE_GPUS:
             census = await self._count(cluster_id, table)

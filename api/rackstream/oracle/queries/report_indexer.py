@@ -64,7 +64,7 @@ _INCOMPLETE_SECONDS: Final = 30.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ReportIndexer:
-    """The only writer of the report index. `run` is its loop.
+    """Copies the reports posted on chain into the database, and fetches the batches behind them.
 
     `first_block` is the block in which the oracle was deployed. `on_cleared` is called whenever
     the index was deleted after a reorganisation.
@@ -109,7 +109,7 @@ class ReportIndexer:
                 continue
 
     async def run_once(self) -> None:
-        """Index up to the newest block, and complete reports whose batches are unknown."""
+        """Index new blocks. Then fetch the missing batches of reports that were indexed before."""
         snapshot = self.watch.current()
         if snapshot is not self._indexed:
             await self._index(snapshot)
@@ -143,7 +143,7 @@ class ReportIndexer:
     async def _read(
         self, from_block: int, until_block: int, snapshot: ChainSnapshot, stored: Position | None
     ) -> Position:
-        """Index a range of blocks; returns the position that is stored afterwards."""
+        """Index a range of blocks. Returns the indexing position now stored in the database."""
         if until_block == snapshot.block.number:
             last = snapshot.block
         else:

@@ -40,10 +40,8 @@ class ClusterOverview:
 
 @dataclass(frozen=True, slots=True)
 class ClusterDetail:
-    """An overview with the meters, the GPUs and each agent's progress.
-
-    `gpus` is their number; None if the manifest is unknown.
-    """
+    """A cluster's overview with its meters and each agent's progress. `gpus` is the number of GPUs,
+    or None if the manifest is unknown."""
 
     overview: ClusterOverview
     reading: MeterReading
@@ -88,10 +86,8 @@ class ClusterReportDetail:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ReportQueries:
-    """Read-only queries.
-
-    `report_domain` comes from `oracle_domain`.
-    """
+    """Answers the API's queries about clusters, posted reports and sample proofs. `report_domain`
+    comes from `oracle_domain`."""
 
     watch: ChainWatch
     clock: Clock
@@ -103,8 +99,7 @@ class ReportQueries:
     report_domain: Eip712Domain
 
     async def clusters(self, offset: int, limit: int) -> tuple[int, list[ClusterOverview]]:
-        """Return the total number of clusters, and a page of up to `limit` overviews from
-        `offset`."""
+        """Return the total number of clusters, and up to `limit` overviews from `offset`."""
         count = self.watch.snapshot.cluster_count
         ids = [ClusterId(i) for i in range(offset + 1, min(offset + limit, count) + 1)]
         last = await self.reports.last_counted()
@@ -134,7 +129,7 @@ class ReportQueries:
         return ClusterDetail(overview, reading, is_stale, is_disputed, gpus, agents)
 
     async def report(self, cluster_id: ClusterId, epoch: Epoch) -> ClusterReportDetail:
-        """The report from which an epoch of a cluster was counted.
+        """Look up a cluster's posted report for an epoch, with its signatures and Merkle proof.
 
         Raises UnknownCluster, ReportNotFound or Unavailable.
         """
@@ -161,7 +156,7 @@ class ReportQueries:
         )
 
     async def part_of(self, counted: CountedEpoch) -> ClusterProposal | None:
-        """Find the cluster's part of the proposal behind a counted epoch; None if unknown here."""
+        """Find the cluster's entry in the proposal behind a reported epoch, if it is stored."""
         posted = await self.reports.report(counted.root)
         proposal = None if posted is None else await self._proposal(posted)
         return None if proposal is None else _part(proposal, counted.cluster_id)
@@ -169,8 +164,8 @@ class ReportQueries:
     async def sample_proofs(
         self, report: ClusterReportDetail, gpu: str, at_ms: int | None
     ) -> list[SampleProof]:
-        """The proof for a GPU's sample at `at_ms`. Without `at_ms`, the proofs for its first and
-        last sample in the epoch and in service.
+        """Build the Merkle proof for a GPU's sample at `at_ms`. Without `at_ms`, prove the GPU's
+        first and last sample in service in the epoch.
 
         `gpu`: an id (0x and 64 hex digits) or a UUID. Raises subclasses of NotFound, Malformed or
         Unavailable.
@@ -198,8 +193,8 @@ class ReportQueries:
     async def _ends(
         self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
-        """Return the first and last sample of `series` taken in the epoch while the GPU was in
-        service. The difference of their energy counters was therefore used in this epoch."""
+        """Return a GPU's first and last in-service sample of the epoch. The difference of their
+        counters is energy used within the epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)
@@ -233,7 +228,7 @@ class ReportQueries:
         return restore(posted.reporter_set_id, posted.epoch, posted.round or 0, content)
 
     def _signers(self, posted: PostedReport) -> list[tuple[Address, Signature]] | None:
-        """The signers of the posted figures, which can differ from those in the Merkle tree."""
+        """Recover who signed a posted report; None if another contract posted it."""
         if posted.signatures is None or posted.figures is None or posted.round is None:
             return None
         digest = report_digest(

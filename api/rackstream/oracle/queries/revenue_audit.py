@@ -30,7 +30,7 @@ MAX_SECONDS: Final = 30.0
 
 
 class RevenueAuditQuery:
-    """Runs one query at a time, because each needs many requests to the node."""
+    """Runs revenue audits for the API, one at a time, because each makes many chain requests."""
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
         self._client = client
@@ -38,7 +38,7 @@ class RevenueAuditQuery:
         self._reading = asyncio.Lock()
 
     async def hours(self, cluster_id: ClusterId, count: int) -> list[AuditedHour]:
-        """The newest hours of a cluster, starting with the current one.
+        """Audit a cluster's last `count` hours, newest first.
 
         Raises as `RevenueAuditor.hours`, Busy during another query, or ChainTimeout after
         MAX_SECONDS.

@@ -76,7 +76,7 @@ class TimeSeries:
     async def points(
         self, cluster_id: ClusterId, start: int, end: int, step: int, *, by_gpu: bool = False
     ) -> list[Point]:
-        """Points of `step` seconds from `start` to `end` or now, whichever is earlier.
+        """Compute a cluster's figures in steps of `step` seconds, from `start` to `end` or now.
 
         The last one may be shorter. Raises OutOfRange, Incoherent or Oversized for an invalid or
         too large request, UnknownCluster, GpuSetUnknown, or Unavailable.

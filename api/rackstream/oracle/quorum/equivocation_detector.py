@@ -65,10 +65,8 @@ _MAX_REMEMBERED: Final = 64
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class EquivocationDetector:
-    """Stores signed reports and finds contradictions. `run` is its loop.
-
-    `domain` comes from `oracle_domain`.
-    """
+    """Collects signed reports to catch a reporter that signs two different ones in a round.
+    `domain` comes from `oracle_domain`."""
 
     watch: ChainWatch
     clock: Clock
@@ -157,11 +155,10 @@ class EquivocationDetector:
         return signer if signer in snapshot.reporters else None
 
     async def signed_reports(self, reporter_set_id: int, epoch: Epoch) -> list[SignedReport]:
-        """The stored reports for an epoch."""
         return await self.store.list_epoch(reporter_set_id, epoch)
 
     async def equivocations(self) -> list[Equivocation]:
-        """One proof for each signer and round, newest first, at most 100."""
+        """Return up to 100 proofs of double signing, newest first: one per signer and round."""
         found = []
         for signer, reports in await self.store.repeated(_MAX_PROOFS):
             proofs = (equivocation(signer, *pair) for pair in combinations(reports, 2))

@@ -58,10 +58,7 @@ REASONS: Final = frozenset(
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ProposalValidator:
-    """Checks peers' proposals and signs the valid ones.
-
-    `domain` comes from `oracle_domain`.
-    """
+    """Checks peers' proposals and signs the valid ones. `domain` comes from `oracle_domain`."""
 
     watch: ChainWatch
     clock: Clock
@@ -104,8 +101,7 @@ class ProposalValidator:
         return signature
 
     async def _snapshot_for(self, proposal: Proposal) -> ChainSnapshot:
-        """Return the chain's state. If the cached state would refuse the proposal, read it
-        again."""
+        """Return the chain's state, refreshed if the cached one would refuse the proposal."""
         snapshot = self.watch.current()
         if (
             snapshot.reporter_set_id != proposal.reporter_set_id

@@ -77,10 +77,8 @@ _MANIFEST_RETRY_SECONDS: Final = 10.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Proposer:
-    """Proposes reports when it is this reporter's turn. `run` is its loop.
-
-    `account`: the one that signs for this reporter. `domain` comes from `oracle_domain`.
-    """
+    """Proposes reports when it is this reporter's turn, and collects a quorum of signatures.
+    `account` is this reporter's signing address. `domain` comes from `oracle_domain`."""
 
     account: Address
     watch: ChainWatch
@@ -173,8 +171,11 @@ class Proposer:
     async def _is_closed(
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> bool:
-        """Return whether the epoch is closed. If all agents have declared it complete but batches
-        are missing, first request those batches from the peers, at most once per round."""
+        """Whether to stop waiting for the epoch's samples.
+
+        If all agents have declared it complete but batches are missing, first request those batches
+        from the peers, at most once per round.
+        """
         batches = self.epoch_batches
         if await batches.are_closed(clusters, epoch):
             return True

@@ -46,12 +46,11 @@ class ReportSigner:
         self._forgotten_at = self._abstains_until = 0
 
     def abstain(self, forgotten_at: int, reporters: int) -> None:
-        """Stop signing for the hours before `forgotten_at`, because the database may have lost
-        signatures for them.
+        """Pause signing for the hours before `forgotten_at`, after a database restore. The reporter
+        may have signed them and lost the record, and must not sign a round twice.
 
-        The pause lasts an hour, so that the others can post those reports, or two rounds if a
-        quorum needs this reporter. By then, any report already sent is mined. Signing resumes only
-        in later rounds, for which this reporter cannot have signed before.
+        The pause lasts an hour, so that the other reporters can post those reports. It lasts only
+        two rounds if they need this reporter for a quorum. Signing resumes in a later round.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at
@@ -63,7 +62,7 @@ class ReportSigner:
         return is_later or round_ > round_at(self._abstains_until, epoch)
 
     async def sign(self, proposal: Proposal) -> Signature:
-        """This reporter's signature under the proposal's report. Repeated calls return the same.
+        """Sign the proposal's report. Repeated calls return the same signature.
 
         Raises:
             ProposalRefused: `signed-another`: another report of one of its clusters was promised in
@@ -94,7 +93,7 @@ class ReportSigner:
     async def promised_in(
         self, reporter_set_id: int, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> Proposal | None:
-        """The proposal promised in this round that contains any of these clusters, if any."""
+        """Find a proposal with any of these clusters that this reporter chose in this round."""
         for promise in await self.store.promised(reporter_set_id, epoch):
             if promise.round == round_:
                 proposal = restore(reporter_set_id, epoch, round_, promise.content)
@@ -103,15 +102,16 @@ class ReportSigner:
         return None
 
     async def signed_in(self, reporter_set_id: int, epoch: Epoch) -> list[SignedRoot]:
-        """All reports that were signed for an epoch."""
+        """Return this reporter's signatures for an epoch."""
         return await self.store.signed(reporter_set_id, epoch)
 
     async def restore_closed(
         self, reporter_set_id: int, next_epochs: dict[ClusterId, Epoch]
     ) -> None:
-        """After a start, reject new samples for epochs whose promised reports are not on chain yet.
+        """After a restart, close again the epochs for which this reporter committed to a report, so
+        that they accept no new samples.
 
-        This includes promises for the previous reporter set: the chain still accepts its reports.
+        This includes reports for the previous reporter set, which the chain still accepts.
         """
         for epoch in set(next_epochs.values()):
             for set_id in (reporter_set_id - 1, reporter_set_id):

@@ -29,7 +29,7 @@ _PAUSE_SECONDS: Final = 15.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class RulesWatch:
-    """Compares this reporter's schedule with the peers'. `run` is its loop."""
+    """Warns when a peer's schedule of rule versions differs from this reporter's."""
 
     schedule: RuleSchedule
     clock: Clock

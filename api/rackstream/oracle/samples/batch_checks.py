@@ -23,7 +23,8 @@ _MAX_MS: Final = UINT32_MAX * EPOCH_MS
 
 
 class ChainChecks:
-    """Checks the batches of one request, and asks the chain once for all of them."""
+    """Checks one request's batches against the chain's time and GPU registrations. It caches chain
+    reads across those batches."""
 
     def __init__(self, watch: ChainWatch, clock: Clock, manifests: Manifests) -> None:
         self._watch = watch

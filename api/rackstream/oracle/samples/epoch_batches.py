@@ -25,7 +25,8 @@ class EpochBatches:
         self._manifests = manifests
         self._store = store
         self._agents: dict[ClusterId, tuple[Epoch, frozenset[bytes]]] = {}
-        # Several loops ask as soon as an epoch ends, and a million GPUs take half a second.
+        # Listing a million GPUs' agents takes half a second, so concurrent callers share one
+        # result.
         self._listing = asyncio.Lock()
 
     async def are_closed(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
@@ -40,11 +41,11 @@ class EpochBatches:
     async def undeclared(
         self, clusters: Collection[ClusterId], epoch: Epoch, gapless_from_ms: int | None = None
     ) -> dict[ClusterId, frozenset[bytes]]:
-        """Find the agents that have a GPU in service but have not declared the epoch complete.
-        Return them by cluster, in ascending order. Clusters without such agents are omitted.
+        """Find, for each cluster, the agents that have not declared the epoch complete. Clusters
+        without such agents are omitted.
 
-        By default, gaps in an agent's batches are ignored. That is enough to validate a proposal,
-        because the proposer must fill gaps, and a validator detects omitted batches.
+        Gaps in an agent's batches are ignored unless `gapless_from_ms` is set. Validators can
+        ignore gaps, because they detect omitted batches separately.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
         return {

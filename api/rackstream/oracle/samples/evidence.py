@@ -29,8 +29,11 @@ class GpuSamples:
 
 
 class Evidence(Protocol):
-    """All methods raise UnknownCluster, GpuSetUnknown or Unavailable; those that compute figures
-    also OutOfRange, if the figures exceed what the contract can store."""
+    """Computes, verifies and proves a cluster's figures from the stored samples.
+
+    All methods raise UnknownCluster, GpuSetUnknown or Unavailable. Computing figures also raises
+    OutOfRange if they exceed what the contract can store.
+    """
 
     async def compute(
         self, clusters: Collection[ClusterId], epoch: Epoch, peers: Sequence[Peer]
@@ -39,7 +42,7 @@ class Evidence(Protocol):
         are stored here or fetched from peers. A peer that fails or lies is skipped."""
 
     async def receive(self, proposal: Proposal, peers: Sequence[Peer]) -> None:
-        """Download the batches that close the proposal's epoch. Raises ProposalRefused."""
+        """Fetch the batches needed before a proposal is checked. Raises ProposalRefused."""
 
     async def recompute(
         self, epoch: Epoch, part: ClusterProposal, peers: Sequence[Peer], *, is_final: bool
@@ -59,7 +62,7 @@ class Evidence(Protocol):
     async def available_ms(
         self, epoch: Epoch, part: ClusterProposal, gpu_ids: Collection[GpuId]
     ) -> Mapping[GpuId, int]:
-        """The available time by GPU, for at least `gpu_ids`. Raises NotFound, like `samples`."""
+        """Return each GPU's available time. Raises NotFound if samples are missing."""
 
 
 EvidenceOf = Callable[[Epoch], Evidence]

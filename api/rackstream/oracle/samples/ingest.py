@@ -50,7 +50,7 @@ from rackstream.store.samples.commits import AgentKey, AgentState, Commit, Commi
 from rackstream.types import MIN_SAMPLE_INTERVAL_MS, ClusterId, Digest, Epoch
 
 MAX_WAITING_BYTES: Final = 32 * 1024 * 1024
-"""The maximum size of all unanswered batches: ten seconds of a million GPUs."""
+"""The maximum size of all unanswered batches. A million GPUs send this much in ten seconds."""
 
 MAX_WAITING_OF_AGENT: Final = 256
 """The maximum waiting batches of one agent. An agent normally sends one at a time."""
@@ -72,8 +72,8 @@ _SMALL_BYTES: Final = 64 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """A stored batch. `is_new` is false if it was already stored. `cluster_gpus` is 0 if the number
-    of the cluster's GPUs is not known."""
+    """The result of accepting a batch. `is_new` is false for a duplicate. `cluster_gpus` is the
+    cluster's size, or 0 if unknown."""
 
     batch: PackedBatch
     received_at_ms: int
@@ -90,8 +90,8 @@ Outcome = Accepted | RackstreamError
 
 @dataclass(slots=True)
 class _Entry:
-    """A verified batch that waits to be committed. `too_early` and `unregistered` hold the errors
-    of checks 4 and 6, which are reported only if the earlier checks pass."""
+    """A batch waiting to be committed. `too_early` and `unregistered` hold errors that are reported
+    only if the batch turns out not to be a duplicate."""
 
     batch: PackedBatch
     key: AgentKey
@@ -105,10 +105,8 @@ class _Entry:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Ingest:
-    """The only writer of new batches.
-
-    `domain` comes from `agent_domain`.
-    """
+    """Validates incoming sample batches, and stores them in group commits. `domain` comes from
+    `agent_domain`."""
 
     watch: ChainWatch
     clock: Clock
@@ -149,7 +147,7 @@ class Ingest:
             self._waiting_bytes -= size
 
     async def accept_from_peer(self, bodies: Sequence[bytes]) -> list[Outcome]:
-        """Accept batches from a peer. Returns the same results as `submit`. Raises Unavailable."""
+        """Accept a peer's batches. Returns a receipt or an error for each. Raises Unavailable."""
         return await self._accept(bodies, is_from_peer=True)
 
     async def _accept(self, bodies: Sequence[bytes], *, is_from_peer: bool) -> list[Outcome]:

@@ -53,8 +53,8 @@ class _Computed:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ListedEvidence:
-    """The `Evidence` for listed batches. The same batches always give the same result, so equal
-    requests share one computation."""
+    """Computes figures under rules 1 and 2, where a proposal lists every batch. Results are cached,
+    because the same batches always give the same result."""
 
     watch: ChainWatch
     manifests: Manifests

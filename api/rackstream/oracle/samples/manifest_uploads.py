@@ -23,7 +23,8 @@ class _Upload:
 
 
 class Uploads:
-    """The unfinished uploads. Pages from different levels of a tree are kept apart."""
+    """Collects the pages of manifests that are being uploaded. Pages from different levels of a
+    manifest's Merkle tree count as separate uploads."""
 
     def __init__(self) -> None:
         self._uploads: dict[tuple[ClusterId, Digest, int], _Upload] = {}

@@ -83,7 +83,7 @@ class _Cache(Generic[_Gpus]):
 
 
 class Manifests:
-    """GPU sets by cluster and epoch, with a cache. Measuring needs only their rosters."""
+    """Stores, downloads and caches the clusters' GPU manifests."""
 
     def __init__(
         self, watch: ChainWatch, store: GpuSetStore, clock: Clock, workers: Workers | None = None
@@ -100,8 +100,8 @@ class Manifests:
         self._lost_until: dict[tuple[ClusterId, Digest], int] = {}
 
     async def put(self, cluster_id: ClusterId, manifest: bytes) -> tuple[Digest, int]:
-        """Store a manifest whose root is the cluster's on chain, now or as scheduled. Returns the
-        root and the number of GPUs.
+        """Store an uploaded manifest, if its root is the cluster's current or scheduled one on
+        chain. Returns the root and the number of GPUs.
 
         Raises:
             UnknownCluster: There is no such cluster.
@@ -156,7 +156,8 @@ class Manifests:
         return False
 
     async def require(self, cluster_id: ClusterId, epoch: Epoch, peers: Sequence[Peer]) -> None:
-        """Get the manifest for an hour that is to be reported. If it is overdue, treat it as lost.
+        """Make sure an hour's manifest is available, downloading it from peers if needed. A
+        manifest that is still missing a week after the hour is treated as empty.
 
         Raises GpuSetUnknown if the hour must wait for its manifest.
         """
@@ -175,7 +176,7 @@ class Manifests:
         return self._clock.now() >= epoch_end(epoch) + LOST_AFTER_SECONDS
 
     async def _measured_root(self, cluster_id: ClusterId, epoch: Epoch) -> Digest:
-        """Return `root_at`, or the root of an empty GPU set if the manifest is treated as lost."""
+        """Return the manifest root for `epoch`, or zero if that manifest is treated as lost."""
         root = await self.root_at(cluster_id, epoch)
         is_lost = self._clock.now() < self._lost_until.get((cluster_id, root), 0)
         return ZERO_DIGEST if is_lost and self._is_overdue(epoch) else root
@@ -227,7 +228,7 @@ class Manifests:
         return root
 
     async def table(self, cluster_id: ClusterId, root: Digest) -> GpuTable:
-        """The manifest with `root`, of any size. Raises GpuSetUnknown or StoreUnavailable."""
+        """Load a manifest in compact form. Raises GpuSetUnknown or StoreUnavailable."""
 
         async def load() -> GpuTable:
             if root == ZERO_DIGEST:
@@ -240,7 +241,7 @@ class Manifests:
         return await self._tables.get((cluster_id, root), load)
 
     async def root_at(self, cluster_id: ClusterId, epoch: Epoch | None) -> Digest:
-        """The root that is registered in `epoch`, or now. Raises UnknownCluster or Unavailable."""
+        """Return the manifest root in `epoch`, or now. Raises UnknownCluster or Unavailable."""
         epoch = epoch_at(self._clock.now()) if epoch is None else epoch
         return Digest((await self._watch.spec(cluster_id, epoch)).gpu_set_root)
 
@@ -282,7 +283,8 @@ class Manifests:
         return await self._rosters.get((cluster_id, root), load)
 
     async def roots(self, cluster_id: ClusterId) -> list[Digest]:
-        """The roots of the GPU sets that the cluster's reports need, now or as scheduled.
+        """Return the manifest roots that a cluster needs: the current, the scheduled, and that of
+        the next epoch to report.
 
         Raises UnknownCluster, Unavailable or ChainError.
         """

@@ -45,7 +45,7 @@ _DUE_SECONDS: Final = 240
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Preparation:
-    """Computes epochs and folds batches ahead of time. `close` and `fold` are its loops."""
+    """Computes large clusters' epochs early, and compresses their batches, in the background."""
 
     watch: ChainWatch
     clock: Clock
@@ -61,7 +61,7 @@ class Preparation:
         self._closed: dict[ClusterId, Epoch] = {}
 
     async def close(self) -> None:
-        """Compute closed epochs until cancelled."""
+        """Compute each epoch as soon as its samples are complete. Runs until cancelled."""
         while True:
             await asyncio.sleep(_CLOSE_SECONDS)
             async for cluster_id, epoch, _ in self._clusters(_MIN_GPUS):
@@ -82,7 +82,7 @@ class Preparation:
             await self.fold_once()
 
     async def fold_once(self) -> None:
-        """Fold all periods that are over."""
+        """Compress large clusters' batches into blocks, for all finished five-minute periods."""
         if (first := self.schedule.first_sharded_epoch()) is None:
             return
         since_ms = first * EPOCH_MS

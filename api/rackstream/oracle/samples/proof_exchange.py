@@ -19,7 +19,7 @@ from rackstream.types import ClusterId, Digest, Epoch
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ProofExchange:
-    """Downloads proofs from peers, and verifies them like proofs from agents."""
+    """Downloads chip proofs from peers, and verifies them like proofs from agents."""
 
     intake: ProofIntake
     store: ProofStore
@@ -56,7 +56,7 @@ class ProofExchange:
 async def known_roster(
     manifests: Manifests, peers: Sequence[Peer], cluster_id: ClusterId, root: Digest
 ) -> Roster | None:
-    """The roster of a manifest that this reporter or a peer has; otherwise None."""
+    """Return a manifest's roster, downloading it from a peer if needed. None if nobody has it."""
     try:
         return await manifests.roster_with_root(cluster_id, root)
     except GpuSetUnknown as unknown:

@@ -41,7 +41,7 @@ _MAX_KEPT: Final = 16
 
 
 class ShardSums(NamedTuple):
-    """The parts of a `ClosedShard` that a report needs."""
+    """A shard's Merkle root, and its figures for each five-minute period."""
 
     root: Digest
     periods: Sequence[Measured]
@@ -49,8 +49,11 @@ class ShardSums(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """Working state of one cluster's epoch. `own` caches the sums of each shard. Each entry also
-    has the shard's counts of samples and proofs: when they change, the sums are recomputed."""
+    """Cached state for computing one cluster's epoch.
+
+    `own` holds each shard's result with the sample and proof counts that it was computed from. When
+    the counts change, the result is recomputed.
+    """
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -70,7 +73,8 @@ def jobs_of(shards: Sequence[int], gpus: int) -> Iterator[Sequence[int]]:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ShardCloser:
-    """Closes shards. All methods raise UnknownCluster, GpuSetUnknown or Unavailable."""
+    """Computes ("closes") each shard's figures and Merkle root from the stored batches. All methods
+    raise UnknownCluster, GpuSetUnknown or Unavailable."""
 
     manifests: Manifests
     batches: BatchStore
@@ -85,7 +89,7 @@ class ShardCloser:
         self._serving = asyncio.Lock()
 
     async def own(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, ShardSums]:
-        """Close every shard that has GPUs, using all stored batches. Return the sums by shard."""
+        """Compute every shard's root and sums from all stored batches, using a cache."""
         hour = await self._hour(cluster_id, epoch)
         start_ms, end_ms = epoch_window_ms(epoch)
         async with hour.turn:
@@ -104,7 +108,7 @@ class ShardCloser:
     async def selected(
         self, cluster_id: ClusterId, epoch: Epoch, selections: Mapping[int, Selection]
     ) -> dict[int, ShardSums]:
-        """Close these shards, from the selected batches."""
+        """Compute the given shards' roots and sums, using only the selected batches."""
         return await self._close(await self._hour(cluster_id, epoch), selections)
 
     async def add_up(
@@ -119,7 +123,7 @@ class ShardCloser:
         return total(periods)
 
     async def stored(self, cluster_id: ClusterId, epoch: Epoch, shard: int) -> StoredBatches:
-        """All stored batches that could be used to close a shard."""
+        """Load all stored batches that may hold a shard's samples for the epoch."""
         (stored,) = await self._load(await self._hour(cluster_id, epoch), [shard])
         return stored
 

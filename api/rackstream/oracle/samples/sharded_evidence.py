@@ -56,7 +56,8 @@ _PARALLEL_SHARDS: Final = 4
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ShardedEvidence:
-    """The `Evidence` for sharded epochs."""
+    """Computes figures under rules 3 and later, where reporters compare shard roots and exchange
+    only the batches of shards that differ."""
 
     watch: ChainWatch
     clock: Clock
@@ -94,8 +95,8 @@ class ShardedEvidence:
     async def due_roots(
         self, clusters: Collection[ClusterId], epoch: Epoch
     ) -> dict[ClusterId, dict[int, Digest]]:
-        """Return the shard roots that a peer asks for, but only for clusters whose report of
-        `epoch` is due. This keeps peers from triggering computations for other clusters."""
+        """Compute the shard roots that a peer requests. Only clusters whose report for `epoch` is
+        due are included, so that peers cannot trigger arbitrary work."""
         snapshot = self.watch.current()
         if self.clock.now() < epoch_end(epoch) or any(
             snapshot.next_epochs.get(cluster_id, epoch) < epoch for cluster_id in clusters
@@ -211,8 +212,8 @@ class ShardedEvidence:
         roots: Mapping[int, Digest],
         peers: Sequence[Peer],
     ) -> dict[int, Selection]:
-        """Get the batches and proofs behind these shards' roots from the first peer. Returns them
-        by shard. Raises ProposalRefused if one is not available."""
+        """Download from the first peer the batches and proofs behind its shard `roots`. Returns a
+        selection of them for each shard. Raises ProposalRefused if any is unavailable."""
         # The peer may know of an older claim, even if this reporter once computed the same root.
         needs_proofs = bool(peers) and await self.admissions.are_needed(cluster_id, epoch)
 

@@ -19,8 +19,8 @@ from typing import Final, TypeVar, TypeVarTuple
 from rackstream.errors import Unavailable
 
 LARGE_GPUS: Final = 4_096
-"""A cluster with more GPUs is *large*: `run` uses processes for it, and its batches are folded into
-blocks. One job has about this many GPUs, or one shard."""
+"""Clusters with more GPUs count as large: they are computed in worker processes, and their batches
+are compressed into blocks. It is also the approximate size of one job."""
 
 PROCESSES: Final = min(os.cpu_count() or 1, 8)
 
@@ -32,7 +32,7 @@ _Result = TypeVar("_Result")
 
 
 class Workers:
-    """Runs computations. Processes are started only when a large cluster first needs them."""
+    """Runs CPU-heavy functions in threads or processes. Processes start only when first needed."""
 
     def __init__(self) -> None:
         self._pool: Executor | None = None
@@ -41,14 +41,13 @@ class Workers:
     async def run_on_arrays(
         self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
     ) -> _Result:
-        """Run a pure function in a thread. It must work on arrays, not loop over samples in
-        Python."""
+        """Run a pure numpy function in a thread. Python loops over samples would hold the GIL."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def run(
         self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
     ) -> _Result:
-        """Call a pure function for a cluster with this many GPUs.
+        """Run a pure function off the event loop: in a thread, or in a process if `gpus` is large.
 
         Raises Unavailable if a process was killed; the next call starts new ones.
         """
