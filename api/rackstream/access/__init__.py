@@ -1,1 +1,1 @@
-"""Opens a machine to the lessees of its GPUs."""
+"""Gives lessees SSH access to the machine with their leased GPUs."""

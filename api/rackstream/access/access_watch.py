@@ -1,4 +1,4 @@
-"""Follows a cluster's leases, and passes this machine's grants to the hook."""
+"""Watches a cluster's leases, and tells the hook who may access this machine."""
 
 from __future__ import annotations
 
@@ -47,7 +47,8 @@ class AccessWatch:
         self._block = hook.block
 
     async def look(self, now: int) -> None:
-        """Poll once, at a Unix second. Without a node, known leases still begin and end on time."""
+        """Read the leases and update access for the Unix time `now`. If the node is unreachable,
+        known leases still begin and end on time."""
         try:
             await self._read()
         except (Unavailable, ChainError) as error:

@@ -33,8 +33,11 @@ class _StoredGrants(BaseModel):
 
 
 class HookRunner:
-    """Runs the hook. It stores the grants that may be open (`opened`) and their block number
-    (`block`) in the file `path`. Raises ConfigurationError if that file is damaged."""
+    """Runs the operator's hook to grant and revoke access.
+
+    The file `path` records the grants that may be open, so that they survive a restart. Raises
+    ConfigurationError if that file is damaged.
+    """
 
     def __init__(self, command: Sequence[str], path: Path, timeout_seconds: float) -> None:
         self._command = command
@@ -52,7 +55,8 @@ class HookRunner:
         self._confirmed: dict[int, AccessGrant] = {}
 
     async def apply(self, wanted: Mapping[int, AccessGrant], block: int) -> None:
-        """Call the hook once for each changed grant. Raises OSError if nothing can be stored."""
+        """Call the hook for each grant that differs from `wanted`, which was read at `block`.
+        Raises OSError if the state file cannot be written."""
         self.block = block
         for lease_id, before in list(self.opened.items()):
             grant = wanted.get(lease_id)

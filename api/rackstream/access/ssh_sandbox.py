@@ -105,7 +105,7 @@ def _prepare(folder: Path, ssh_key: str) -> None:
 
 
 def _unprivileged() -> dict[str, Any]:
-    """The arguments of `Popen` that give up root's rights."""
+    """Return the `Popen` arguments that run a process as `nobody`, if this process is root."""
     if os.geteuid() != 0:
         return {}
     nobody = pwd.getpwnam("nobody")

@@ -44,7 +44,7 @@ def _serve(settings: AdmissionsSettings) -> int:
 
 
 def _token(path: Path) -> str:
-    """Read the provider's token, or create it. Raises ConfigurationError."""
+    """Read the KYC provider's API token, generating it on first use. Raises ConfigurationError."""
     try:
         if not path.exists():
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""The admission service's routes. `rackstream web` passes visitors' requests on to `/v1/public`."""
+"""The admission service's routes. `rackstream web` forwards visitors' requests to `/v1/public`."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ async def post_application(request: Request) -> OwnApplication:
 
 @public.post("/status")
 async def post_status(request: Request) -> OwnApplication:
-    """Get an application's state. Its code is secret, so it is in the body: proxies log paths."""
+    """Get an application's state. The secret code is sent in the body, because proxies log URLs."""
     service, body = _service(request), await _body(request, CodeBody)
     return _own(service, await service.decisions.get(body.code))
 
@@ -172,7 +172,8 @@ async def post_status(request: Request) -> OwnApplication:
 async def get_applications(
     request: Request, state: State | None = None, since: Annotated[int, Field(ge=0, le=2**40)] = 0
 ) -> list[ApplicationModel]:
-    """`since` is a Unix second. A pending application with an `investorId` is a renewal."""
+    """Lists the applications made since the Unix time `since`. A pending application with an
+    `investorId` is a renewal."""
     service, models = _service(request), []
     for found in await service.store.find(kind="admission", since=since, state=state):
         known = (
@@ -186,7 +187,7 @@ async def get_applications(
 
 @provider.post("/{code}/approval", summary="Approve an application")
 async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> ApplicationModel:
-    """Returns once the approval is stored. The service then sends the admission."""
+    """Stores the approval and returns at once. The service then admits the wallet on chain."""
     investor_id = bytes.fromhex(body.investor_id[2:]) if body.investor_id else None
     group = InvestorClass[body.investor_class.upper()]
     approval = Approval(

@@ -1,4 +1,4 @@
-"""Takes applications and decides them.
+"""Accepts investors' applications, and records their approval or rejection.
 
 On chain, a newer attestation overrides a revocation. So each decision reads one block, and dates
 its attestation with that block's time. A later revocation then makes the attestation void.
@@ -32,7 +32,8 @@ thief could fill all 32 wallet slots, and leave none for a replacement wallet.""
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """A KYC provider's decision. Without `investor_id`, the wallet keeps its investor."""
+    """A KYC provider's approval of an application. Without `investor_id`, the wallet stays with the
+    investor that it already belongs to."""
 
     investor_id: bytes | None
     country: int
@@ -52,7 +53,7 @@ class Limits:
 
 
 class Decisions:
-    """Creates and decides applications, one at a time. Nothing else writes pending ones."""
+    """Creates, approves and rejects applications. A lock runs these operations one at a time."""
 
     def __init__(
         self,
@@ -165,7 +166,8 @@ class Decisions:
         )
 
     async def _for_test(self, new: Application) -> Application:
-        """Approve without a KYC check. If that is refused, the application stays pending."""
+        """Approve an application on a test platform, without KYC. On a conflict it stays
+        pending."""
         if known := await self._platform.identity.attestation_of(new.wallet):
             approval = Approval(None, known.country, known.investor_class)
         else:
@@ -177,8 +179,8 @@ class Decisions:
             return new
 
     async def _for_loan_wallet(self, new: Application, cluster_id: int) -> Application:
-        """Approve a loan wallet with its owner's attestation. This is safe because only the
-        ShareLoans contract controls the wallet."""
+        """Approve an investor's loan wallet by copying the investor's own attestation. This is safe
+        because only the ShareLoans contract controls the loan wallet."""
         context = await ShareLoanContext.open(self._platform, new.wallet)
         loan = await context.loan_id(cluster_id)
         identity, block = self._platform.identity, await self._platform.client.block()

@@ -1,4 +1,4 @@
-"""The admission service: its parts, and the loop that sends approved applications.
+"""Runs the admission service, and sends approved applications to the chain.
 
 An approval is stored before it is confirmed, and a transaction before it is sent. An application
 stays approved until its transaction is final. So a process that is killed loses nothing.
@@ -50,7 +50,7 @@ from rackstream.store.transactions import TransactionState, TransactionStore
 _log = structlog.get_logger(__name__)
 
 _TEMPORARY: Final = ("IdentityRegistry_IssuedInFuture", "IdentityRegistry_NotAProvider")
-"""After these refusals, an approval waits instead of failing."""
+"""Contract errors that may clear up later. The approval is retried instead of failing."""
 
 
 class Metrics(SendingMetrics):
@@ -68,7 +68,10 @@ async def _planned_day() -> PlannedDay:
 
 
 class Admissions:
-    """The service. With real money, it refuses `admit_all` and the faucet (ConfigurationError)."""
+    """Admits approved investors on chain, and gives out test dollars.
+
+    Raises ConfigurationError if `admit_all` or the faucet is enabled with a real stablecoin.
+    """
 
     def __init__(
         self,
@@ -150,7 +153,7 @@ class Admissions:
         await self._database.close()
 
     async def failures(self) -> dict[str, str]:
-        """The problems that keep the service from working now, by subject."""
+        """Run the readiness checks. Return an error message for each one that fails."""
         if not self.is_started:
             return {"start": "not connected yet"}
         folder = self._settings.data_dir
@@ -176,14 +179,16 @@ class Admissions:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def send_approved(self) -> None:
-        """Advance the approved applications, oldest first, until one has a pending transaction."""
+        """Send the approved applications to the chain, oldest first. Stop at a pending
+        transaction."""
         await self._sender.record_outcomes()
         for application in await self.store.find(state="approved"):
             if await self._advance(application):
                 return
 
     async def _advance(self, application: Application) -> bool:
-        """Advance an application by one step. Returns whether its transaction is pending."""
+        """Send an application's transaction, or record its result. Returns True while it is
+        pending."""
         purpose, refusal = f"{application.kind}/{application.code}", None
         step = await self._step(application)
         is_loan_wallet = application.kind == "loan-wallet"

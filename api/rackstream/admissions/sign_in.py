@@ -27,7 +27,8 @@ _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
 """The gas limit for a stranger's wallet code: enough to deploy it and check a passkey."""
 _FIRST_ACCOUNT: Final = 2**16
-"""Lower addresses are refused: the identity precompile's echo can pass as a valid signature."""
+"""Lower addresses are refused, because they are reserved for precompiled contracts. One of those
+echoes its input, which can look like a valid signature check."""
 
 _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",
@@ -38,7 +39,7 @@ _STATEMENTS: Final[dict[Kind, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """An applicant's request. `cluster_id` is set only in a request for a loan wallet."""
+    """An applicant's request: admission, a loan wallet for `cluster_id`, or test dollars."""
 
     kind: Kind
     wallet: Address

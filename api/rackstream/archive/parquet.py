@@ -49,9 +49,9 @@ _SCHEMA: Final = pa.schema(
 
 
 def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Selection) -> bytes:
-    """Write the batches, read them back and compare every byte. Returns the file's SHA-256.
+    """Write a shard's batches to the archive, and verify them by reading the file back.
 
-    Raises ArchiveUnavailable or its subclass ArchiveDamaged.
+    Returns the file's SHA-256. Raises ArchiveUnavailable or its subclass ArchiveDamaged.
     """
     parts = columns_of(stored)
     archive.write(name, _encoded(parts, used))
@@ -63,7 +63,7 @@ def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Select
 
 
 def read_block(archive: Archive, name: str, checksum: bytes) -> Block:
-    """Read the file with this SHA-256 as a block. Raises the errors of `write_shard`."""
+    """Read an archived shard into a block, and verify its SHA-256. Raises ArchiveUnavailable."""
     content = archive.read(name)
     if content is None:
         raise ArchiveDamaged(name, "it is missing")
@@ -73,7 +73,8 @@ def read_block(archive: Archive, name: str, checksum: bytes) -> Block:
 
 
 def used_batches(name: str, content: bytes) -> bytes:
-    """The batches behind the reported root, packed and not verified. Raises ArchiveDamaged."""
+    """Extract from a Parquet file the packed batches that went into the report. Their signatures
+    are not verified. Raises ArchiveDamaged."""
     columns, is_used = _decoded(name, content)
     return columns.to_packed(is_used)
 
@@ -132,7 +133,7 @@ def _decoded(name: str, content: bytes) -> tuple[BatchColumns, list[bool]]:
 
 
 def _column(array: pa.Array) -> NDArray[Any]:
-    """The values as bytes or unsigned integers."""
+    """Convert an Arrow array to a NumPy array of bytes or unsigned integers, without copying."""
     width = array.type.byte_width
     kind = f"V{width}" if pa.types.is_fixed_size_binary(array.type) else f"<u{width}"
     return np.frombuffer(array.buffers()[1] or b"", kind, len(array), array.offset * width)

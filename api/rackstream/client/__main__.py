@@ -213,7 +213,7 @@ def _print_balance(balance: Balance) -> int:
 async def _run_on_chain(
     arguments: argparse.Namespace, settings: PayerSettings, terms: Terms, signer: Signer
 ) -> int:
-    """Run a command that uses the payer's own key on chain."""
+    """Run a command that needs the chain and the payer's own key."""
     client = ChainClient(settings.rpc_url, chain_id=settings.chain_id)
     try:
         await client.connect()

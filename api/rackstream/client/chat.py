@@ -20,8 +20,8 @@ _EVENT: Final = "data:"
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """An answer and its charge in 10⁻⁶ dollars; None if the gateway does not report it.
-    `finish_reason` is OpenAI's: `length` if the answer reached its token limit."""
+    """A model's answer and its cost. `charge_usd6` is None if the gateway does not report it.
+    `finish_reason` is `length` if the answer was cut off at its token limit, as at OpenAI."""
 
     text: str
     charge_usd6: int | None
@@ -49,7 +49,7 @@ def ask(http: httpx.Client, prompt: str, *, model: str | None, max_tokens: int |
 
 
 def answered(answer: httpx.Response) -> Answered:
-    """Read a whole chat completion. Raises PaymentRefused or GatewayUnavailable."""
+    """Parse a non-streamed chat completion. Raises PaymentRefused or GatewayUnavailable."""
     _require_success(answer)
     payment = answer.headers.get(PAYMENT_RESPONSE_HEADER)
     return Answered(
@@ -82,7 +82,8 @@ def stream(
 def chat_request(
     http: httpx.Client, prompt: str, model: str | None, max_tokens: int | None
 ) -> dict[str, Any]:
-    """The body of a chat request. Raises GatewayUnavailable, or httpx.TransportError."""
+    """Build a chat request's body. Without `model`, ask the gateway for its first model. Raises
+    GatewayUnavailable or httpx.TransportError."""
     body = {
         "model": model or _first_model(http),
         "messages": [{"role": "user", "content": prompt}],
@@ -91,7 +92,7 @@ def chat_request(
 
 
 def message_of(answer: httpx.Response) -> str:
-    """The reason that a gateway gives for rejecting a request."""
+    """Extract the error message from a gateway's response, or else describe its status."""
     try:
         data = answer.json()
         error = data.get("error")

@@ -60,7 +60,7 @@ DEFAULT_TIMEOUT_S: Final = 300.0
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """A client's available and spent amounts in 10⁻⁶ dollars, as the gateway reports them.
+    """What a client can still spend and has spent, in 10⁻⁶ dollars, as the gateway reports it.
 
     Attributes:
         available_usd6: The payer's balance that the key can still use, within the key's own limit
@@ -140,7 +140,7 @@ class Client:
     async def ask_async(
         self, question: str, *, model: str | None = None, max_tokens: int | None = None
     ) -> Answered:
-        """Like `ask`. Cancelling it stops the request, which then costs nothing."""
+        """Ask a question asynchronously. Cancelling the call stops the request, at no charge."""
         model = model or self._model
         try:
             channel, body = await asyncio.to_thread(
@@ -181,11 +181,8 @@ class Client:
         return spending(self._http(), self._terms(), self._key.signer, self._key.payer, days)
 
     def receipts(self) -> Iterator[OwnReceipt]:
-        """The receipts of all requests that the API key has paid for, newest first, read page by
-        page. Receipts of other keys are not included.
-
-        Raises GatewayUnavailable.
-        """
+        """Yield the receipts of all requests that this API key has paid for, newest first. Raises
+        GatewayUnavailable."""
         return receipts(self._http(), self._terms(), self._key.signer, self._key.payer)
 
     # -- other ways to use it ---------------------------------------------------------------------
@@ -199,11 +196,11 @@ class Client:
             return self._channel
 
     def transport(self) -> PayingTransport:
-        """A transport for `httpx.Client` that pays with this client's key, within its limit."""
+        """Create an `httpx.Client` transport that pays with this client's key, within its limit."""
         return PayingTransport(self.url, self.channel)
 
     def openai(self) -> OpenAI:
-        """An OpenAI client that pays with this client's key, within its limit.
+        """Create an OpenAI client that pays with this client's key, within its limit.
 
         Raises ConfigurationError if the package `openai` is not installed.
         """
@@ -216,14 +213,11 @@ class Client:
         return client
 
     def get(self, path: str) -> dict[str, Any]:
-        """The answer of an endpoint that is free, such as `/v1/models`.
-
-        Raises GatewayUnavailable.
-        """
+        """GET the JSON of a free endpoint, such as `/v1/models`. Raises GatewayUnavailable."""
         return get_json(self._http(), path)
 
     def close(self) -> None:
-        """Close the connections. Clients made by `openai` have their own."""
+        """Close the connections. Clients created by `openai()` must be closed separately."""
         self._connections.close()
 
     def __enter__(self) -> Self:
@@ -270,14 +264,14 @@ class Client:
         return self._http(PayingTransport(self.url, self.channel, self._connections))
 
     def _http(self, transport: httpx.BaseTransport | None = None) -> httpx.Client:
-        """An HTTP client on the shared connections, which stay open when it is closed."""
+        """Create an HTTP client that uses the shared connection pool. Do not close it."""
         return httpx.Client(
             transport=transport or self._connections, base_url=self.url, timeout=self._timeout_s
         )
 
 
 def _base_url(text: str) -> str:
-    """A gateway's URL without `/v1`. Raises Malformed."""
+    """Validate a gateway's URL and strip a trailing `/v1`. Raises Malformed."""
     try:
         url = httpx.URL(text)
     except httpx.InvalidURL:

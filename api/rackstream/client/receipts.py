@@ -1,4 +1,4 @@
-"""Lists a customer's own receipts and spending, with a signed request instead of the key."""
+"""Fetches a customer's receipts and spending. A signed token authenticates, not the API key."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _TOKEN_SECONDS: Final = 300
 
 @dataclass(frozen=True, slots=True)
 class OwnReceipt:
-    """A customer's receipt, whose signature was checked.
+    """A receipt that a customer has fetched, with the gateway's verified signature.
 
     Attributes:
         leaf: The receipt's hash, as it is in the batch.
@@ -70,7 +70,7 @@ def receipts(
 def spending(
     http: httpx.Client, terms: Terms, signer: Signer, payer: Address, days: int
 ) -> list[Spending]:
-    """The spending of the last `days`, newest first. Raises GatewayUnavailable."""
+    """Fetch the spending of the last `days` days, newest first. Raises GatewayUnavailable."""
     found = get_json(
         http, "/v1/usage", params={"days": days}, headers=_signed(terms, signer, payer)
     )

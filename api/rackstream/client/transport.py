@@ -28,8 +28,8 @@ from rackstream.proxies import proxy_url_for
 _PAYMENT_REQUIRED: Final = 402
 
 _MAX_ATTEMPTS: Final = 5
-"""The second attempt carries the amount that the gateway asked for. More attempts are needed only
-if concurrent requests have used part of it."""
+"""A request usually succeeds at the second attempt, with the amount that the gateway asked for. It
+needs more attempts only if concurrent requests spend that amount first."""
 
 _Flow = Generator[httpx.Request, httpx.Response, None]
 
@@ -82,9 +82,8 @@ def _origin(url: httpx.URL) -> tuple[str, str, int | None]:
 
 
 class PayingTransport(httpx.BaseTransport):
-    """A paying transport for `httpx.Client`. `transport` sends the requests; by default, httpx's
-    own.
-    """
+    """An `httpx.Client` transport that pays for each request with a voucher. It wraps `transport`,
+    which defaults to httpx's own."""
 
     def __init__(
         self, url: str, promises: VoucherChannel, transport: httpx.BaseTransport | None = None
@@ -118,9 +117,8 @@ class PayingTransport(httpx.BaseTransport):
 
 
 class AsyncPayingTransport(httpx.AsyncBaseTransport):
-    """A paying transport for `httpx.AsyncClient`. `transport` sends the requests; by default,
-    httpx's.
-    """
+    """An `httpx.AsyncClient` transport that pays for each request with a voucher. It wraps
+    `transport`, which defaults to httpx's own."""
 
     def __init__(
         self, url: str, promises: VoucherChannel, transport: httpx.AsyncBaseTransport | None = None
@@ -154,5 +152,5 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
 
 
 def _is_read(sent: httpx.Request, request: httpx.Request, answer: httpx.Response) -> bool:
-    """Whether to read the body here. The final response may be a stream, which the caller reads."""
+    """Whether the payment flow needs this response's body. Other bodies are left to the caller."""
     return sent is not request or answer.status_code == _PAYMENT_REQUIRED

@@ -54,7 +54,8 @@ from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 SCHEME: Final = "voucher"
 
 DEFAULT_STEP_USD6: Final = 50_000
-"""The amount promised in advance. More saves retries, but a dishonest gateway could take it."""
+"""How much a voucher promises beyond the current need. A larger step saves retries, but a dishonest
+gateway could take it."""
 
 _SPARE_USD6: Final = 1_000
 """A step stops this far below the limit, so that later vouchers can still be raised a little."""
@@ -62,7 +63,7 @@ _SPARE_USD6: Final = 1_000
 
 @dataclass(frozen=True)
 class Terms:
-    """The agreed chain, contract, gateway and stablecoin.
+    """The chain, contract, gateway and stablecoin that a client's vouchers are for.
 
     Attributes:
         payments: The address of InferencePayments.
@@ -107,7 +108,7 @@ class Terms:
 
     @cached_property
     def offer(self) -> Offer:
-        """An offer with these terms and the amount 0."""
+        """The voucher offer that the client expects from the gateway, with an amount of 0."""
         return Offer(
             scheme=SCHEME,
             network=network_of(self.chain_id),
@@ -151,9 +152,7 @@ class Terms:
 
 @dataclass(frozen=True, slots=True)
 class ChannelState:
-    """A channel's state as the gateway reports it. `voucher` is the gateway's newest, if it shows
-    one.
-    """
+    """A payment channel's state as reported by the gateway, with its highest voucher, if any."""
 
     spent_usd6: int
     held_usd6: int
@@ -189,9 +188,8 @@ def _voucher(data: Mapping[str, Any]) -> Voucher | None:
 
 @dataclass(frozen=True, slots=True)
 class SignedVoucher:
-    """A voucher for one request: its amount, the amount that may be locked for it, and the header
-    that contains both.
-    """
+    """A signed voucher, encoded as a request header. `cover_usd6` is the amount that the gateway
+    may lock, or 0."""
 
     cumulative_usd6: int
     cover_usd6: int
@@ -253,11 +251,11 @@ class VoucherChannel:
 
     @property
     def path(self) -> str:
-        """The gateway's endpoint for the channel's state."""
+        """The URL path at which the gateway reports this channel's state."""
         return f"/v1/channels/{self.payer}/{self.key}"
 
     def open(self, state: ChannelState) -> None:
-        """Start from the state that the gateway reports. Later calls have no effect.
+        """Verify the gateway's reported state, and start from it. Later calls have no effect.
 
         Raises:
             OfferRefused: The gateway claims to have charged more than it can prove by a voucher.
@@ -284,7 +282,7 @@ class VoucherChannel:
             self._promised = promised if promised > in_use else self._with_step(in_use)
 
     def _proven_amount(self, voucher: Voucher | None) -> int:
-        """The amount that a voucher proves. Raises OfferRefused if it is not this channel's."""
+        """Verify a voucher that the gateway shows, and return its amount. Raises OfferRefused."""
         if voucher is None:
             return 0
         own = (self.payer, self.key, self.terms.gateway)
@@ -350,7 +348,8 @@ class VoucherChannel:
         return max(needed_usd6, min(needed_usd6 + self._step, self._cap - _SPARE_USD6))
 
     def _consent(self, offer: Offer, sent: SignedVoucher) -> Lock | None:
-        """Consent to the requested lock, or to as much of it as the limit allows."""
+        """Sign the lock that the offer asks for, capped at the spending limit. None if it asks
+        none."""
         asked = offer.extra.get("lock")
         if asked is None:
             return None
@@ -392,7 +391,7 @@ class VoucherChannel:
 
 
 Promises = VoucherChannel
-"""The name in release 0.1.0."""
+"""An alias for programs written against release 0.1.0."""
 
 
 def parse_channel(content: bytes) -> ChannelState:

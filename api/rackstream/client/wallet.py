@@ -29,7 +29,8 @@ _GAS_PERCENT: Final = 125
 
 
 class Wallet:
-    """Sends transactions from one account, which also pays the gas. Do not call it concurrently."""
+    """Manages a payer's deposits, session keys and withdrawals on chain. The payer's account pays
+    the gas. Do not use it concurrently."""
 
     def __init__(self, client: ChainClient, signer: Signer, terms: Terms) -> None:
         self.address = signer.address
@@ -40,11 +41,11 @@ class Wallet:
         self._stablecoin = Stablecoin(client, terms.stablecoin)
 
     async def account(self) -> PayerAccount:
-        """The account's state in InferencePayments."""
+        """Return the payer's inference balance and pending withdrawal."""
         return await self._payments.account(self.address)
 
     async def dollars(self) -> int:
-        """The account's own stablecoin balance."""
+        """Return the stablecoin in the wallet itself, in 10⁻⁶ dollars."""
         return await self._stablecoin.balance_of(self.address)
 
     async def now(self) -> int:
@@ -54,10 +55,10 @@ class Wallet:
     # -- deposits ---------------------------------------------------------------------------------
 
     async def deposit(self, amount_usd6: int, payer: Address | None = None) -> Receipt:
-        """Add to the account's balance, or to that of `payer`. Approves the stablecoin transfer if
-        needed. Every call pays.
+        """Deposit stablecoin into the inference balance of this account, or of `payer`.
 
-        Raises ContractReverted, or the node's errors.
+        Approves the transfer first if needed. A repeated call deposits again. Raises
+        ContractReverted, or the node's errors.
         """
         payer = parse_address(payer or self.address, "payer")
         allowed = await self._stablecoin.allowance(self.address, self._terms.payments)
@@ -100,9 +101,8 @@ class Wallet:
     # -- session keys -----------------------------------------------------------------------------
 
     async def authorise(self, key: Address, limit_usd6: int, expires_at: int) -> Receipt:
-        """Let `key` spend up to a total limit, which includes what it has already spent, until
-        `expires_at`.
-        """
+        """Authorise a session key until `expires_at`. The limit includes the key's past
+        spending."""
         key = parse_address(key, "key")
         return await self._act("authorise", key, self._terms.gateway, limit_usd6, expires_at)
 
@@ -139,9 +139,8 @@ class Wallet:
         return await self._act("authoriseWithSignature", values, signature)
 
     async def revoke(self, key: Address) -> Receipt:
-        """Revoke a key immediately. What the gateway has locked stays collectable until the lock
-        expires.
-        """
+        """Revoke a session key now. The gateway can still collect locked funds until the lock
+        ends."""
         return await self._act("revoke", parse_address(key, "key"), self._terms.gateway)
 
     # -- withdrawals ------------------------------------------------------------------------------

@@ -101,7 +101,7 @@ def _serve(settings: GatewaySettings) -> int:
 
 
 def _collect_garbage_less() -> None:
-    """Collect garbage less often. By default, a busy gateway scans all modules again and again."""
+    """Run the garbage collector less often. By default, it keeps rescanning long-lived objects."""
     gc.freeze()
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
 

@@ -87,7 +87,7 @@ async def answer(request: Request, gateway: Gateway, endpoint: Endpoint) -> Resp
 
 
 def regions_of(headers: Mapping[str, str]) -> list[str]:
-    """The regions that a request asks for, in lower case. Raises Oversized."""
+    """Return the regions that a request asks for, in lower case. Raises Oversized."""
     given = headers.get(REGION_HEADER)
     if not given:
         return []
@@ -205,7 +205,7 @@ async def _payment(
 def _headers(
     request: InferenceRequest, payment: RequestPayment, charge_usd6: int | None
 ) -> dict[str, str]:
-    """The response headers. A stream's charge is known only from its receipt."""
+    """Build the response headers. `charge_usd6` is None for a stream, which is charged later."""
     headers = {
         PAYMENT_RESPONSE_HEADER: payment.response(charge_usd6).to_header(),
         RECEIPT_HEADER: payment.receipt_id().hex(),
@@ -217,8 +217,8 @@ def _headers(
 
 
 class _PaidStream(StreamingResponse):
-    """A streamed response limited to `seconds`. It always closes its stream, even an unstarted
-    one."""
+    """A streamed response that is cut off after `seconds`. It closes the model server's stream even
+    if nothing was sent."""
 
     def __init__(
         self,

@@ -35,7 +35,7 @@ class UnknownModel(NotFound):
 
 
 class RequestKeyReused(Conflict):
-    """A client sent another request with the idempotency key of an earlier one."""
+    """A client reused an idempotency key for a different request."""
 
     code = "request-key-reused"
 

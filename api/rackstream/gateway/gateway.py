@@ -97,7 +97,7 @@ class Gateway:
         database_url: str,
         clock: Clock,
     ) -> None:
-        """Vouchers name the account of `signer`. It signs receipts and pays for transactions."""
+        """`signer` is the gateway's account, which signs receipts and pays for transactions."""
         self._settings = settings
         self._deployment = deployment
         self._clock = clock
@@ -313,7 +313,7 @@ class Gateway:
             await self._database.close()
 
     def _leading_loops(self) -> dict[str, Callable[[], Awaitable[None]]]:
-        """The loops that only the leading process runs, and the loop that chooses that process."""
+        """Return the loops that only the leader process runs, and the loop that elects it."""
         loops: dict[str, Callable[[], Awaitable[None]]] = {
             "collect": self._collector.run,
             "settle": lambda: self._batch_settler.run(self._settings.poll_seconds),
@@ -350,10 +350,9 @@ class Gateway:
         return self._facilitator
 
     async def receipts_reader(self, headers: Mapping[str, str]) -> tuple[Address, Address | None]:
-        """Return the payer and the key whose receipts a request may list. None means all keys.
-        Raises BadApiKey or Unavailable.
-        """
-        # Clients do not know a chain's clock.
+        """Authenticate a request to list receipts. Return the payer, and the key whose receipts may
+        be listed (None for all keys). Raises BadApiKey or Unavailable."""
+        # Clients date their tokens by wall time, which can differ from the chain's time.
         now = SystemClock().now()
         return await receipts_reader(
             headers, self._contract_accounts, self._gateway_domain, self.address, now
@@ -406,7 +405,7 @@ class Gateway:
             return await PaymentTracer(Platform(self._client, self._deployment)).trace(proven)
 
     async def failures(self) -> dict[str, str]:
-        """The problems that make the gateway not ready, by dependency."""
+        """Run the readiness checks. Return an error message for each dependency that fails."""
         if not self._is_started:
             return {"start": "not connected to the database and the node yet"}
         folder = self._settings.data_dir
@@ -470,7 +469,7 @@ class Gateway:
             await require_stated(self._models, self._deployment.chain_id, statement)
 
     async def _adopt(self, fleet: Fleet) -> None:
-        """Serve another fleet from now on. Raises ConfigurationError or Unavailable."""
+        """Validate a new fleet and switch to it. Raises ConfigurationError or Unavailable."""
         await self._require_registered(fleet)
         # Check first: a new quote's signer may not be an operator, and a new server may be leased.
         await ClusterMonitor(fleet, self._client, self._deployment, self._clock).refresh()
@@ -483,7 +482,7 @@ class Gateway:
         self.model_info.follow_new_fleet()
 
     async def _enable_exact_scheme(self) -> None:
-        """Enable scheme `exact` if the stablecoin supports it."""
+        """Enable x402 payments (scheme `exact`) if the stablecoin supports them."""
         coin, chain_id = self._stablecoin, self._deployment.chain_id
         if not await coin.takes_authorizations():
             _log.warning(

@@ -1,4 +1,4 @@
-"""Determines how a request is paid for.
+"""Reads a request's payment from its headers, and verifies and reserves it.
 
 | The client sends                              | Payment                                          |
 |-----------------------------------------------|--------------------------------------------------|
@@ -83,18 +83,18 @@ class PaymentNeeded(PaymentRefused):
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """Addresses and signing domain that payments to this gateway must name."""
+    """The chain, addresses and EIP-712 domain that a payment to this gateway must use."""
 
     chain_id: int
     gateway: Address
     payments: Address
     stablecoin: Address
     domain: Eip712Domain
-    """The domain that `payments_domain` returns."""
+    """The EIP-712 domain of the InferencePayments contract."""
 
     def voucher_offer(self, max_usd6: int, refusal: PaymentRefused) -> Offer:
-        """Offer payment by voucher for a request that costs at most `max_usd6`. `refusal` says why
-        the last payment was rejected."""
+        """Build the voucher offer for a 402 response. If `refusal` asks for a higher voucher or a
+        lock, the offer states the amounts."""
         extra: dict[str, Any] = {
             "gateway": self.gateway,
             "name": self.domain.name,
@@ -158,7 +158,8 @@ class PaymentMethods:
     def _required(
         self, refusal: PaymentRefused, costs: Mapping[ClusterId, Cost], highest: Cost, url: str
     ) -> PaymentRequired:
-        """The payments that would be accepted for a request."""
+        """Build the 402 response's offers: a voucher, and x402 at each cluster where it is worth
+        the gas."""
         offers = [self.terms.voucher_offer(highest.least_usd6, refusal)]
         if self.exact is not None:
             offers += [
@@ -207,11 +208,12 @@ class PaymentMethods:
         )
 
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
-        """Identify a request that the client may repeat, by the header `Idempotency-Key` or x402's
-        extension `payment-identifier`. Returns None if it has neither.
+        """Build the key that identifies a request across retries.
 
-        The payment cannot serve as the name, because an x402 payment is public once it is settled.
-        Raises InvalidInput, BadSignature or BadApiKey if the payment is invalid.
+        It comes from the header `Idempotency-Key` or x402's extension `payment-identifier`; the
+        result is None without either. The payment alone cannot be the key, because an x402 payment
+        is public once settled. Raises InvalidInput, BadSignature or BadApiKey if the payment is
+        invalid.
         """
         header, text = headers.get(PAYMENT_SIGNATURE_HEADER), headers.get(IDEMPOTENCY_HEADER)
         if header is None:
@@ -330,7 +332,7 @@ def channel_payer(headers: Mapping[str, str]) -> Address | None:
 
 @lru_cache(maxsize=256)
 def _payment_of(header: str) -> Payment:
-    """Parse a payment header. Each request needs it twice: for its name, and to accept it."""
+    """Parse a payment header. The result is cached, because each request parses it repeatedly."""
     return Payment.from_header(header)
 
 

@@ -81,7 +81,8 @@ async def get_batches(
         Query(pattern=f"^{BATCH_ID_PATTERN}$", description="Only batches formed before this one."),
     ] = None,
 ) -> dict[str, Any]:
-    """Newest first. Pass `next` as `before` to get the next page; it is null on the last page."""
+    """Lists the batches of receipts that this gateway has committed on chain, newest first. Pass
+    `next` as `before` to get the next page; it is null on the last page."""
     mark_unpaid(request)
     place = None if before is None else parse_batch_id(before)
     found = await gateway_of(request).published_batches.newest(limit + 1, place)
@@ -108,10 +109,9 @@ async def get_batch(
         ),
     ],
 ) -> Response:
-    """The leaves are in ascending order. Each is the EIP-712 struct hash of a receipt, which only
-    somebody who has the receipt can recognise. Their Merkle tree (OpenZeppelin's) has the batch's
-    root. A batch that is final never changes.
-    """
+    """Returns the hashes (leaves) of a batch's receipts, in ascending order. Each is an EIP-712
+    struct hash, so it reveals nothing about its receipt. The leaves form an OpenZeppelin Merkle
+    tree with the batch's root. A final batch never changes."""
     mark_unpaid(request)
     gateway = gateway_of(request)
     if _ROOT.match(batch_id):
@@ -136,7 +136,7 @@ async def get_batch(
 async def _encoded(
     batch: BatchSummary, leaves: AsyncGenerator[list[Digest]]
 ) -> AsyncGenerator[bytes]:
-    """The batch's JSON in pieces."""
+    """Stream the batch as JSON, without holding all its leaves in memory."""
     yield encode_start(batch)
     is_first = True
     async for some in leaves:
@@ -162,14 +162,12 @@ async def get_receipts(
     ] = None,
     since: Annotated[int, Query(ge=0, description="Only receipts from this Unix time on.")] = 0,
 ) -> dict[str, Any]:
-    """Newest first, for the API key in `Authorization: Bearer rk_…`, or for a signed token `rr_…`.
-    A session key gets the receipts that it paid for; the payer's own signature gets all of them.
-
-    `batch` leads to the batch with the receipt's leaf. `next` is the value of `before` for the next
-    page; null on the last one.
-    """
+    """Lists your receipts, newest first. Authenticate with an API key (`Authorization: Bearer
+    rk_…`) or a signed token (`rr_…`). A session key sees the receipts that it paid for; a token
+    signed by the payer sees all. `batch` is the id of the batch that contains the receipt. Pass
+    `next` as `before` to get the next page; it is null on the last page."""
     gateway = gateway_of(request)
-    # Anybody can name a contract account, which takes a call to the node.
+    # Rate-limited, because checking a contract account's signature takes a call to the node.
     mark_unpaid(request)
     payer, key = await gateway.receipts_reader(request.headers)
     before_id = None if before is None else parse_receipt_id(before)
@@ -199,9 +197,8 @@ async def get_usage(
         int, Query(ge=1, le=MAX_DAYS, description="Days (UTC), including today.")
     ] = DEFAULT_DAYS,
 ) -> dict[str, Any]:
-    """The sums of the receipts that `/v1/receipts` lists for the same key or token, by day, model
-    and key. The newest day is first.
-    """
+    """Returns your total spending by day, model and key, newest day first. Authenticate as for
+    `/v1/receipts`."""
     gateway = gateway_of(request)
     mark_unpaid(request)
     payer, key = await gateway.receipts_reader(request.headers)
@@ -218,10 +215,9 @@ async def get_usage(
     responses=problems(404, 422, 503),
 )
 async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:
-    """The leaf is the receipt's EIP-712 struct hash; the proof leads to the root that `collect`
-    carried. If an x402 payment was settled by somebody else, there is a `refund` instead: the
-    unused amount and the transaction that returned it.
-    """
+    """Returns a signed receipt. Once the charge is collected, a Merkle proof links the receipt's
+    EIP-712 struct hash (`leaf`) to the root on chain. If somebody else settled an x402 payment,
+    there is a `refund` instead: the unused amount and the transaction that returned it."""
     gateway = gateway_of(request)
     stored = await gateway.journal_store.receipt(parse_receipt_id(receipt_id))
     if stored is None:
@@ -237,12 +233,12 @@ async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any
     responses=problems(404, 409, 422, 502, 503),
 )
 async def get_trace(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:
-    """Follows the payment on chain to its current holders, in exact fractions that add up to the
-    amount paid: the charge or, for x402, the whole payment, including what was returned to the
-    payer.
+    """Traces a request's payment on chain, and shows who holds each part of it now. The parts are
+    exact fractions that add up to the amount paid. For x402, that amount includes the unused part
+    that was returned to the payer.
 
-    `rackstream payment trace` does the same without trusting this gateway.
-    One trace runs at a time.
+    `rackstream payment trace` does the same without trusting this gateway. One trace runs at a
+    time.
     """
     mark_unpaid(request)
     gateway = gateway_of(request)

@@ -23,7 +23,7 @@ from rackstream.service.web.problems import problem, rackstream_error, status_of
 
 
 async def rejection(request: Request, error: Exception) -> Response:
-    """The response to a RackstreamError."""
+    """Convert a RackstreamError to an HTTP response. A 402 includes the payment offers."""
     assert isinstance(error, RackstreamError)
     path = request.url.path
     is_too_long = isinstance(error, Oversized) and error.limit in (MAX_BODY_BYTES, MAX_MESSAGES)

@@ -63,7 +63,7 @@ def _paid(endpoint: Endpoint) -> dict[str, Any]:
 
 
 def gateway_of(request: Request) -> Gateway:
-    """The application's gateway. Raises NotStarted until it has started."""
+    """Return the application's gateway. Raises NotStarted while it is starting."""
     gateway: Gateway = request.app.state.gateway
     gateway.require_started()
     return gateway
@@ -71,21 +71,20 @@ def gateway_of(request: Request) -> Gateway:
 
 @inference.post(Endpoint.CHAT, summary="Create a chat completion", **_paid(Endpoint.CHAT))
 async def post_chat(request: Request) -> Response:
-    """OpenAI's chat completions, whole or streamed. An unpaid request gets 402 with offers."""
+    """Implements OpenAI's chat completions, with streaming. Unpaid requests get 402 with offers."""
     return await answer(request, gateway_of(request), Endpoint.CHAT)
 
 
 @inference.post(Endpoint.RESPONSES, summary="Create a response", **_paid(Endpoint.RESPONSES))
 async def post_responses(request: Request) -> Response:
-    """OpenAI's responses, whole or streamed, with the client's tools. Nothing is stored, so each
-    request contains the whole conversation.
-    """
+    """Implements OpenAI's Responses API, with streaming and client-side tools. Nothing is stored,
+    so each request must contain the whole conversation."""
     return await answer(request, gateway_of(request), Endpoint.RESPONSES)
 
 
 @inference.post(Endpoint.MESSAGES, summary="Create a message", **_paid(Endpoint.MESSAGES))
 async def post_messages(request: Request) -> Response:
-    """Anthropic's messages, whole or streamed, with tools. Errors have Anthropic's format."""
+    """Implements Anthropic's Messages API, with streaming, tools and Anthropic's error format."""
     return await answer(request, gateway_of(request), Endpoint.MESSAGES)
 
 
@@ -123,13 +122,13 @@ async def _count(request: Request, endpoint: Endpoint) -> int:
     Endpoint.COMPLETIONS, summary="Create a text completion", **_paid(Endpoint.COMPLETIONS)
 )
 async def post_completions(request: Request) -> Response:
-    """OpenAI's completions, whole or streamed."""
+    """Implements OpenAI's text completions, with streaming."""
     return await answer(request, gateway_of(request), Endpoint.COMPLETIONS)
 
 
 @inference.post(Endpoint.EMBEDDINGS, summary="Create embeddings", **_paid(Endpoint.EMBEDDINGS))
 async def post_embeddings(request: Request) -> Response:
-    """OpenAI's embeddings."""
+    """Implements OpenAI's embeddings API."""
     return await answer(request, gateway_of(request), Endpoint.EMBEDDINGS)
 
 
@@ -177,9 +176,9 @@ _ModelName = Annotated[
     responses=problems(404, 422, 503),
 )
 async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:
-    """Weights, licence, training data and evaluations, signed by the model's owner. The gateway has
-    compared owner and weights with the ModelRegistry; it does not vouch for the rest.
-    """
+    """Returns the model owner's signed statement about weights, licence, training data and
+    evaluations. The gateway has checked only the owner and the weights, against the
+    ModelRegistry."""
     gateway = gateway_of(request)
     if f"{model}/statement" in gateway.fleet.models:
         return _model(gateway, f"{model}/statement")
@@ -193,7 +192,7 @@ async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:
 
 @inference.get("/v1/models/{id:path}", summary="Get a model", responses=problems(404, 422, 503))
 async def get_model(request: Request, model: _ModelName) -> dict[str, Any]:
-    """The model's entry in the list of models."""
+    """Returns one model's clusters and prices, in the same format as `/v1/models`."""
     gateway = gateway_of(request)
     if model not in gateway.fleet.models:
         raise UnknownModel(model, sorted(gateway.fleet.models))
@@ -248,10 +247,12 @@ async def get_channel(
         str, Path(pattern=_ADDRESS, description="The address of a session key, or the payer's own.")
     ],
 ) -> dict[str, Any]:
-    """Amounts are strings in 10⁻⁶ dollars. The next voucher must be for more than `promisedUsd6`.
-    `signature` is the newest voucher's and proves that `spentUsd6` was authorised.
-    `balanceUsd6` is the payer's balance after all charges here, and `roomUsd6` what this key can
-    pay now. `refusal` says why it can pay nothing; otherwise it is null.
+    """Returns what a key has spent at this gateway, and what it can still spend. Amounts are
+    strings in 10⁻⁶ dollars. The next voucher must be for more than `promisedUsd6`. `signature` is
+    the newest voucher's, and proves that `spentUsd6` was authorised.
+
+    `balanceUsd6` is the payer's balance after all charges here. `roomUsd6` is what this key can pay
+    now. If that is nothing, `refusal` says why.
     """
     channel = await _channel(request, parse_address(payer, "payer"), parse_address(key, "key"))
     return _channel_json(gateway_of(request), channel)
@@ -264,7 +265,8 @@ async def get_channel(
     dependencies=[Security(HTTPBearer(auto_error=False))],
 )
 async def get_key(request: Request) -> dict[str, Any]:
-    """The payment channel of the API key in `Authorization: Bearer rk_…`; see `/v1/channels`."""
+    """Returns the payment channel of the API key in `Authorization: Bearer rk_…`. The fields are
+    those of `/v1/channels`."""
     key = api_key_of(request.headers)
     if key is None:
         raise BadApiKey("this needs an API key (rk_…) in the header Authorization: Bearer")

@@ -83,7 +83,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
 
 def _keep_record(run: Run, config: Config) -> None:
-    """Save the downloaded deployment record. Refuse it if it lacks a contract of the saved one."""
+    """Save the downloaded deployment record, unless it drops a contract of the saved record."""
     if "://" not in (url := run.connection.deployments):
         return
     if deployments.path_of(config.records, config.chain_id).exists():
@@ -106,7 +106,7 @@ async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]
 
 
 async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Take the account's own cluster live. Returns the steps that are still open."""
+    """Bring the account's own cluster live. Returns a message for each step that is still open."""
     platform, gpus = run.platform, GpuSet(ClusterId(cluster_id), config.gpus)
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
@@ -185,7 +185,8 @@ async def _find(run: Run, config: Config) -> int | None:
 
 
 async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Schedule the file's specification. Returns a description of any pending change."""
+    """Schedule a change to the cluster's specification if it differs from the file's. Returns a
+    description of the pending change."""
     platform = run.platform
     spec = config.cluster.spec
     change = await spec_changes.prepare(platform, cluster_id, spec, may_be_present=True)
@@ -220,7 +221,7 @@ async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:
 
 
 async def _ask_platform(run: Run, config: Config, *, needs_registrar: bool) -> None:
-    """Print what the platform must do. Always raises WaitingForPlatform."""
+    """Tell the user what the platform must do first, and raise WaitingForPlatform."""
     if needs_registrar:
         path = config.path.with_name(_REGISTRARS_FILE)
         run.warn("\n".join(config.cluster.describe()))

@@ -1,13 +1,12 @@
-"""`rackstream backup` and `restore`: everything of a machine that cannot be rebuilt, in one file.
+"""`rackstream backup` and `restore`: save and restore a machine's keys, files and databases.
 
 A backup is a tar file with a dump of each database, the cache of past events, and the member
-`secrets`: the private keys, the small files, and the other members' hashes.
+`secrets`, which holds the private keys, the small files and the other members' hashes. Each member
+is encrypted in chunks with AES-GCM, under `keys/backup.password`. The hashes prove that no chunk is
+missing or out of order.
 
-Each member is encrypted in parts with AES-GCM, under
-`keys/backup.password`. The hashes show whether a dump's parts are complete and in order.
-
-A restore replaces the databases, and adds the files and keys that are missing. Existing ones
-are newer, so they stay. The services deal with what happened since (docs/live.md).
+A restore replaces the databases, and adds the files and keys that are missing. Existing files and
+keys are newer, so they stay. docs/live.md describes how the services catch up.
 """
 
 from __future__ import annotations
@@ -101,7 +100,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         programs.postgres_of(config).running() as postgres,
     ):
         work, cipher = Path(name), _cipher(password)
-        # The web pages' index is read from the chain again.
+        # Skip the web pages' index, which can be rebuilt from the chain.
         databases = [database for database in postgres.databases() if database != "web"]
         for database in databases:
             with postgres.dump(database) as dump:
@@ -239,7 +238,7 @@ def _encrypt(cipher: AESGCM, source: IO[bytes], target: Path) -> None:
 
 
 def _decrypted(cipher: AESGCM, path: Path) -> Iterator[bytes]:
-    """The plain text of a file, in parts. Raises InvalidTag or ValueError."""
+    """Decrypt a file and yield it in chunks. Raises InvalidTag or ValueError."""
     with path.open("rb") as file:
         while part := file.read(_NONCE_BYTES + _PART_BYTES + _TAG_BYTES):
             yield cipher.decrypt(part[:_NONCE_BYTES], part[_NONCE_BYTES:], _FORMAT)

@@ -104,9 +104,10 @@ _file_option: Final = click.option(
 @_file_option
 @_yes_option
 def init(path: Path, **given: Any) -> None:
-    """Write rackstream.toml, keys and an operator's list of GPUs. It sends nothing.
+    """Set up this folder: write rackstream.toml, the keys and an operator's list of GPUs.
 
-    At a terminal, it asks for node, platform and model server unless --rpc-url is given.
+    It sends no transactions. In a terminal, it asks for the node, the platform and the model server
+    unless --rpc-url is given.
     """
     import asyncio
 
@@ -131,7 +132,7 @@ def init(path: Path, **given: Any) -> None:
 
 
 def _check_party(given: dict[str, Any], is_own: bool) -> None:
-    """Check that the options suit the party, and expand a platform's address to its file's URL."""
+    """Reject options that do not fit the party. Expand `--platform` to its platform file's URL."""
     from rackstream.chain.record.directory import PATH, file_url
 
     party = given["party"]
@@ -186,10 +187,10 @@ def _ask(given: dict[str, Any], own: str) -> None:
 @click.option("--dry-run", is_flag=True, help="Check and show the next steps; send nothing.")
 @json_option
 def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
-    """Do on chain whatever rackstream.toml describes and is missing.
+    """Send the transactions that make the chain match rackstream.toml.
 
     Run it again after an interruption or an edit. If the platform's registrar must act first, it
-    prints how, and exits with status 1.
+    prints instructions and exits with status 1.
     """
     from rackstream.hosting import apply, config
     from rackstream.kit.cli.run import Mode, start
@@ -206,7 +207,7 @@ def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
 def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
     """Run the services in rackstream.toml, restart those that die, and refill their gas.
 
-    A service's own environment variable, such as RACKSTREAM_GATEWAY_PORT, outranks the file.
+    A service's environment variable, such as RACKSTREAM_GATEWAY_PORT, overrides the file.
     """
     from rackstream.hosting import config, proxy, serve
 
@@ -250,11 +251,11 @@ def status(path: Path, is_json: bool) -> None:
 )
 @_file_option
 def backup(target: Path | None, keep: int | None, path: Path) -> None:
-    """Write keys, files and databases to TARGET, also while `serve` runs.
+    """Back up keys, files and databases to TARGET. `serve` can keep running.
 
-    TARGET is a file, or a folder that gets TIME.tar, preferably on another disk. The default is the
-    folder backups/ beside rackstream.toml. The content is encrypted under keys/backup.password,
-    which the first backup creates.
+    TARGET is a file or a folder, preferably on another disk. In a folder, the file is named after
+    the time. The default is backups/ beside rackstream.toml. Backups are encrypted with
+    keys/backup.password, which the first backup creates.
     """
     from rackstream.hosting import backup, config
 
@@ -275,7 +276,7 @@ def backup(target: Path | None, keep: int | None, path: Path) -> None:
 )
 @_yes_option
 def restore(source: Path, password_file: Path, yes: bool) -> None:
-    """Restore the backup SOURCE into this folder, and say how much can be lost.
+    """Restore the backup SOURCE into this folder, and show how much money may be lost.
 
     It replaces the databases, and adds the keys and files that are missing. If `serve` runs, its
     services stop meanwhile. It refuses a folder of another chain, platform or cluster.
@@ -295,7 +296,7 @@ def restore(source: Path, password_file: Path, yes: bool) -> None:
 
 @click.group(cls=Group, context_settings=SETTINGS)
 def key() -> None:
-    """The keys of this machine."""
+    """Manage this machine's keys."""
 
 
 @key.command("replace")

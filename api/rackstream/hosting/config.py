@@ -74,7 +74,7 @@ _DERIVED: Final = {
 
 @dataclass(frozen=True)
 class Sale:
-    """Models of one server, with their price in 10⁻⁶ dollars per million tokens."""
+    """A `[[sell]]` section: models of one server, priced in 10⁻⁶ dollars per million tokens."""
 
     url: str = field(repr=False)
     models: tuple[str, ...]
@@ -85,12 +85,12 @@ class Sale:
 
 @dataclass(frozen=True)
 class Config:
-    """The file's content. `platform` is the URL or folder of another party's deployment record, or
-    None for one's own. `services` has the settings of each service to run, by their field.
-    `weekly_cap_wei` limits the refills of gas; None if there are none.
+    """A parsed `rackstream.toml`.
 
-    `own_cluster` is the cluster that the account issues, and `listed` has the GPUs of the cluster
-    that it operates. A founder or a reporter has neither.
+    `platform` is the URL or folder of the deployment record, or None if the user runs the platform.
+    `services` maps each service to its settings. `weekly_cap_wei` limits gas refills; None disables
+    them. `own_cluster` is the cluster that the account issues, and `listed` has the GPUs that it
+    operates. A founder or a reporter has neither.
     """
 
     path: Path
@@ -121,7 +121,7 @@ class Config:
 
     @property
     def platform_file(self) -> str | None:
-        """The URL of another party's platform file, if `platform` is one."""
+        """The URL of the joined platform's published file, or None if `platform` is not one."""
         url = self.platform or ""
         return url if "://" in url and url.endswith(PATH) else None
 
@@ -166,7 +166,8 @@ class Config:
 
 
 def read(path: Path) -> Config:
-    """Read the file. Raises InvalidInput with all problems, or ConfigurationError without it."""
+    """Parse `rackstream.toml`. Raises InvalidInput with all problems, or ConfigurationError if the
+    file is missing."""
     if not path.exists():
         raise ConfigurationError(
             f"there is no {path}: `rackstream init` writes it", value=str(path)
@@ -208,7 +209,7 @@ def read(path: Path) -> Config:
 
 
 def variable_of(service: str, setting: str) -> str:
-    """The service's own environment variable for a field of its settings."""
+    """Return the name of the environment variable that sets a service's setting."""
     settings = SERVICES[service].settings
     known = settings.model_fields.get(setting)
     if known is not None and isinstance(known.validation_alias, AliasChoices):

@@ -1,7 +1,7 @@
-"""`rackstream.env`: the variables of a machine, such as its proxy and CA.
+"""Stores a machine's environment variables, such as its proxy and CA, in `rackstream.env`.
 
-`serve --systemd` writes it. The unit reads it, and so does each command of the folder, so that cron
-needs no variables of its own.
+`serve --systemd` writes the file. The systemd unit reads it, and so does each command that runs in
+the folder, so cron jobs need no variables of their own.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ _NEEDED: Final = re.compile(r"(?i)PATH|RACKSTREAM_\w+|\w+_proxy|SSL_CERT_\w+|AWS
 
 
 def describe_environment() -> str:
-    """Format this process's variables that the services need, as the file's content."""
+    """Return the content for `rackstream.env`: the current variables that the services need."""
     names = sorted(filter(_NEEDED.fullmatch, os.environ))
     return "".join(f"{name}={json.dumps(os.environ[name], ensure_ascii=False)}\n" for name in names)
 
 
 def adopt_environment(ctx: click.Context, folder: Path) -> None:
-    """Set the file's variables, except those that the user's shell has set."""
+    """Load `rackstream.env` into the environment. Variables set by the user's shell win."""
     try:
         words = shlex.split((folder / FILE).read_text(encoding="utf-8"), comments=True)
     except FileNotFoundError:

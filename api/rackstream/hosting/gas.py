@@ -48,7 +48,7 @@ _TYPICAL_GAS: Final = 100_000
 
 
 async def wei_per_gas(client: ChainClient) -> int:
-    """The gas price for planning. It includes twice the extra fees of an OP-stack chain."""
+    """Return the gas price to budget with, including a margin for an OP-stack chain's L1 fees."""
     added = await client.l1_fee(EXAMPLE) + await client.operator_fee(_TYPICAL_GAS)
     return max((await client.fees()).max_fee + 2 * added // _TYPICAL_GAS, _MIN_WEI_PER_GAS)
 
@@ -61,12 +61,12 @@ class _Refill(NamedTuple):
 
 
 def weekly_cap_gas(services: Collection[str]) -> int:
-    """The default cap: twice what the services are expected to need."""
+    """Return the default weekly limit on refills, in gas: twice the services' expected use."""
     return 2 * sum(gas for name, gas in WEEKLY_GAS.items() if name in services)
 
 
 def needed_gas(services: Collection[str], *, deploys: bool, registers: bool) -> dict[str, int]:
-    """Gas by purpose, for the set-up and the first week."""
+    """Estimate the gas needed for the set-up and for each service's first week."""
     return {
         "set-up": (CLUSTER_GAS if registers else JOINING_GAS) + (PLATFORM_GAS if deploys else 0),
         **{f"{name}, a week": gas for name, gas in WEEKLY_GAS.items() if name in services},
@@ -101,8 +101,11 @@ async def refill(client: ChainClient, config: Config) -> Plan:
 
 
 async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[str], None]) -> None:
-    """Refill the services from the gas account, within the weekly cap. `client` must reject a stuck
-    node. Raises Unavailable, ChainError, InsufficientFunds or OSError."""
+    """Refill the services' accounts from the gas account, within the weekly cap.
+
+    `client` must be set up to detect a stuck node. Raises Unavailable, ChainError,
+    InsufficientFunds or OSError.
+    """
     if not (cap := config.weekly_cap_wei):
         return
     signer = find_signer(str(keystore_of(config.keys, "gas")))

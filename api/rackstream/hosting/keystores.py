@@ -1,4 +1,4 @@
-"""The keys of one machine: `NAME.json` with `NAME.password`, readable by their owner alone."""
+"""Stores a machine's keys as `NAME.json` and `NAME.password`, readable only by their owner."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def keystore_of(folder: Path, name: str) -> Path:
 
 
 def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
-    """The address of a key. If it is missing, it is created from `secret` or at random."""
+    """Return a key's address. Create the key first if it is missing, from `secret` or at random."""
     keystore = keystore_of(folder, name)
     if not keystore.exists():
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -43,7 +43,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """The keystore of a key's pending replacement, or else of the key itself."""
+    """Return the keystore of the key's pending replacement if there is one, or else its own."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 

@@ -44,7 +44,10 @@ def require_test_network(chain_id: int) -> None:
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
-    """Deploy the missing contracts. One confirmation also covers the later steps and `prices`."""
+    """Deploy the platform's missing contracts.
+
+    The user confirms once, for the deployment, the later steps and the `prices`.
+    """
     platform = run.platform
     if config.stablecoin is None or config.listed is not None:
         require_test_network(platform.chain_id)
@@ -80,7 +83,8 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
 
 
 async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
-    """Choose the role holders. With real money, refuse this machine's keys or a single key."""
+    """Assign the platform's roles. With real money, raise DeploymentError if a role would go to a
+    key on this machine, or all roles to a single key."""
     named = {role: config.roles.get(role, run.address) for role in rollout.ROLES}
     providers = [] if config.stablecoin else [run.address]
     if "admissions" in config.services:
@@ -127,7 +131,7 @@ async def admit_owner(run: Run, wallet: Address) -> None:
 
 
 async def make_api_key(run: Run, config: Config) -> None:
-    """Write an API key for the machine's gateway, which spends test dollars of the owner."""
+    """Create a trial API key for this machine's gateway, funded with the owner's test dollars."""
     platform, owner, path = run.platform, run.address, config.keys / API_KEY_FILE
     contract = platform.get(InferencePayments)
     key, gateway = ensure_key(config.keys, "session"), ensure_key(config.keys, "gateway")

@@ -1,8 +1,6 @@
-"""The steps of `rackstream apply` for the parties that register no cluster of their own: a
-platform's founder, a reporter, and the operator of somebody else's cluster.
+"""The steps of `rackstream apply` for founders, reporters and operators of others' clusters.
 
-Each function does its party's steps. It returns the next steps of other parties, with their
-commands.
+Each function sends its party's transactions, and returns instructions for whoever must act next.
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ _FAUCET_USD6: Final = 10**9 * UNIT
 
 
 class WaitingForPlatform(Conflict):
-    """The next step is for another party, such as the platform's registrar."""
+    """The command cannot continue until another party acts, such as the platform's registrar."""
 
     code = "waiting-for-platform"
 
@@ -96,8 +94,8 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
 
 
 async def operator_steps(run: Run, config: Config) -> list[str]:
-    """The steps that remain until the cluster is measured. Raises WaitingForPlatform unless the
-    account is its operator."""
+    """Return instructions for the steps that remain until the operated cluster is live. Raises
+    WaitingForPlatform if the account is not its operator."""
     platform, gpus, manifest = run.platform, config.gpus, config.manifest.name
     cluster_id = gpus.cluster_id
     is_offered = await find_vehicle(platform, cluster_id) is not None
@@ -118,7 +116,7 @@ async def operator_steps(run: Run, config: Config) -> list[str]:
 
 
 async def appointment(platform: Platform, cluster_id: int, account: str) -> str:
-    """A sentence that says who can make an account the cluster's operator."""
+    """Return a sentence that tells the user how to get `account` appointed as operator."""
     if await find_vehicle(platform, cluster_id) is None:
         command = f"rackstream cluster appoint {cluster_id} --power operator --who {account}"
         return f"The issuer can appoint it: `{command}`"
@@ -142,7 +140,7 @@ async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
 
 
 async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Sign the URLs of the gateway and the application page. Reporters sign their own URLs."""
+    """Sign and publish the URLs of the gateway and of the investors' application page."""
     platform, urls = run.platform, config.public_urls
     directory = config.directory(platform)
     if "admissions" in config.services and "web" in urls and not run.mode.dry_run:

@@ -62,10 +62,10 @@ class Postgres:
         *,
         is_disposable: bool = False,
     ) -> Iterator[None]:
-        """Start the server and create its databases in the background, while the block runs.
+        """Start the server and create its databases in the background during the `with` block.
 
-        On a new server, `migrate` gets the URL of the first database, and the others are copies.
-        Disposable data is not flushed: it survives a crash of the server, but not of the machine.
+        On a new server, `migrate` is run on the first database, and the others are copied from it.
+        With `is_disposable`, writes are not flushed to disk, so a machine crash can lose them.
         """
 
         def start() -> None:
@@ -119,7 +119,7 @@ class Postgres:
         return self._output_of("pg_dump", database, "--format=custom")
 
     def load(self, database: str, file: Path, first_number: int) -> None:
-        """Fill a new database from a dump. Its rows are then numbered from `first_number` on."""
+        """Restore a dump into a new database, and restart its id sequences at `first_number`."""
         options = "--single-transaction", "--no-owner", str(file)
         with self._output_of("pg_restore", database, *options) as output:
             output.read()
@@ -127,9 +127,11 @@ class Postgres:
         self._execute(database, renumber, first_number)
 
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
-        """Assign a service's database to its new key, `account`. If `keeps_rows` is false, rename
-        the database instead and return its new name. The service then starts with an empty
-        database."""
+        """Prepare a service's database for use with the key `account`.
+
+        If it belongs to an earlier key, `keeps_rows` transfers it. Otherwise it is renamed, so that
+        the service starts empty, and its new name is returned.
+        """
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None
         own = address_bytes(account)

@@ -1,4 +1,4 @@
-"""The services of `rackstream.toml` as programs: their settings, addresses and databases."""
+"""Builds each service's process from `rackstream.toml`: its settings, URL and database."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _READY_SECONDS: Final = 120.0
 
 
 def urls_of(config: Config) -> dict[str, str]:
-    """The addresses of the services that have a port."""
+    """Return the local URL of each service that has a port."""
     return {
         name: _url(config, name) for name in config.services if setting_of(config, name, "port")
     }
@@ -70,7 +70,7 @@ def program_of(config: Config, name: str, database_url: str | None) -> Program:
 
 
 def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
-    """The settings that follow from the rest of the file, if the service has them."""
+    """Derive a service's default settings from the other sections of `rackstream.toml`."""
     keystore = keystore_of(config.keys, name)
     record = deployments.load(config.records, config.chain_id)
     own_reporter = [urls["reporter"]] if "reporter" in urls else []
@@ -123,7 +123,7 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
 
 
 def setting_of(config: Config, name: str, setting: str) -> str:
-    """A setting as the service will see it; empty if it has no value."""
+    """Return a service's effective setting: from the environment, the file or the default."""
     default = SERVICES[name].settings.model_fields[setting].default
     stated = config.services[name].get(setting, "" if default is None else str(default))
     return os.environ.get(variable_of(name, setting), stated)

@@ -1,8 +1,8 @@
 """`rackstream key replace`: replaces one of the machine's keys, which may be stolen.
 
 1. Show the effects, and ask for confirmation.
-2. Revoke the key on chain, as if it were a session key. By this mark, `restore` knows that a key in
-   an older backup was replaced.
+2. Revoke the key on chain, as if it were a session key. `restore` looks for this revocation, so
+   that it never brings back a replaced key from an older backup.
 3. Save what depends on the key: uncollected charges, coins, an owner's roles and shares.
 4. Create the new key. `apply` then funds and registers it (`successors.py`).
 """
@@ -184,7 +184,7 @@ async def _sweep(run: Run, account: str, to: Address) -> None:
 
 
 async def _hand_over(run: Run, config: Config, to: str | None) -> None:
-    """Move what the owner holds to a new account. A repeated run sends only the rest."""
+    """Transfer the owner's shares, dollars, roles and coins to a new account. Safe to repeat."""
     platform, old = run.platform, run.address
     authority, grants, renouncements = platform.authority, [], []
     new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
@@ -248,7 +248,7 @@ async def _collect(run: Run, config: Config, seconds: int) -> int:
 
 
 async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool:
-    """Whether a batch is open, or a charge can be collected. Revoked keys cannot be charged."""
+    """Whether the gateway has a batch in progress, or charges that it can still collect."""
     if await store.open() is not None:
         return True
     payments, keystore = run.platform.get(InferencePayments), keystore_of(config.keys, "gateway")

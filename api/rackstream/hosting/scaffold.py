@@ -80,7 +80,8 @@ class Answers:
 
 @dataclass(frozen=True)
 class _Chain:
-    """Facts from the chain. `cluster_id` is the cluster to operate, or else the next free id."""
+    """What `init` has read from the chain. `cluster_id` is the cluster to operate, or else the next
+    free id."""
 
     chain_id: int
     cluster_id: int
@@ -91,7 +92,7 @@ class _Chain:
 
 
 async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> None:
-    """Write the set-up at the absolute `path`. Raises a RackstreamError for a failed check."""
+    """Check the answers, then write `rackstream.toml` at `path`, with keys and GPU manifest."""
     folder, services = path.parent, answers.services
     chain = await _ask_chain(answers, folder, say)
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
@@ -214,7 +215,7 @@ def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
 
 
 def _role_lines(answers: Answers) -> list[str]:
-    """The section `[roles]`. Without a Safe, its lines are comments to fill in."""
+    """Return the lines of the `[roles]` section. Without a Safe, they are comments to fill in."""
     if answers.party != "founder":
         return []
     start = "" if answers.safe else "# "
@@ -257,7 +258,7 @@ def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
 
 
 def _free_port(first: int, taken: Sequence[int]) -> int:
-    """The next free port from `first` on. llama.cpp and vLLM often occupy our default ports."""
+    """Return the first free port from `first` on, skipping those in `taken`."""
     return next(
         port for port in range(first, 2**16) if port not in taken and not is_listening(port)
     )
@@ -266,7 +267,7 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
 def add_profile(
     written: config.Config, earlier: config.Config | None = None, apply_url: str | None = None
 ) -> str:
-    """Store this set-up's profile and return its name. Other set-ups' profiles are kept."""
+    """Save a command-line profile for this set-up's chain and account, and return its name."""
     known, profile = profiles.load().by_name, _profile_of(written)
     own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"

@@ -1,4 +1,4 @@
-"""`rackstream serve`: runs the services of `rackstream.toml`, and looks after them.
+"""`rackstream serve`: runs and supervises the services in `rackstream.toml`.
 
 Each service is the process that `rackstream NAME` starts, with the file's settings as its
 environment variables. They share one PostgreSQL server. `serve` restarts those that die, prints
@@ -50,7 +50,7 @@ _MAX_LOG_BYTES: Final = 10 * 10**6
 
 
 def serve(config: Config, say: Say) -> None:
-    """Run until a signal raises KeyboardInterrupt. Raises ProcessFailure if a service does not
+    """Run and supervise the services until interrupted. Raises ProcessFailure if a service does not
     start or keeps dying."""
     # The agent has its own supervisor: a pause of the other services must not count as downtime.
     with stopped_by_signals(), Supervisor(say) as measuring:
@@ -101,8 +101,11 @@ def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
 
 
 def systemd_unit(config: Config) -> str:
-    """A unit that runs `serve` as this user. systemd signals only the supervisor, which stops its
-    services in order. The shell's variables can be secret, so they go into a private file."""
+    """Return a systemd unit that runs `serve` as this user.
+
+    Also saves the shell's variables in a private file, because they can be secret. systemd signals
+    only the supervisor, which stops its services in order.
+    """
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)
     if not (file := config.path.with_name(environment.FILE)).exists():
@@ -236,8 +239,7 @@ async def _hand_out(config: Config, platform: Platform, submitted: set[bytes], s
 
 
 def _rotate_logs(config: Config) -> None:
-    """Copy each oversized log to `<name>.1`, then truncate it in place, as services append to
-    it."""
+    """Copy each oversized log to `<name>.1`, and truncate the original, which stays open."""
     for log in [*config.data.glob("logs/*.log"), *config.data.glob("postgres/log")]:
         if log.stat().st_size > _MAX_LOG_BYTES:
             # On a full disk, the old lines are dropped.
@@ -247,8 +249,8 @@ def _rotate_logs(config: Config) -> None:
 
 
 async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> None:
-    """Watch the processes until a command requests a pause. Meanwhile, hand the reporter its
-    manifest, and announce the gateway once it sells."""
+    """Restart dead processes until a command requests a pause. Meanwhile, submit the GPU manifest
+    to the local reporter, and tell the user once the gateway is ready."""
     urls = programs.urls_of(config)
     measures = "reporter" in urls and config.listed is not None
     submitted, is_starting, refusal = None, "gateway" in urls, ""

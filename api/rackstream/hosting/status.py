@@ -1,6 +1,6 @@
-"""`rackstream status`: the state of a machine, with the remedy for each problem.
+"""`rackstream status`: shows a machine's state, with a remedy for each problem.
 
-The services' lines are their own `/readyz` and `/metrics`, which the alert rules read too.
+A service's state comes from its `/readyz` and `/metrics`, which the alert rules also read.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ _REMEDIES: Final = {
     "role": "`rackstream apply`",
     "faucet": "`rackstream apply`",
 }
-"""The remedy for each failed readiness check. The default is the service's own `check`."""
+"""The remedy for each failed readiness check. For others, the user is told to run `check`."""
 
 
 def platform_of(config: Config) -> Platform:
@@ -189,7 +189,7 @@ async def _reports(config: Config, platform: Platform, now: int) -> list[Finding
 
 
 async def _income(config: Config, platform: Platform) -> list[Finding]:
-    """Show the holders' income check. Its result never fails `status`."""
+    """Report whether the cluster's income matches its usage, as holders see it. Never fails."""
     if config.listed is None:
         return []
     try:

@@ -86,7 +86,8 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
 
 
 async def become_issuer(run: Run, cluster_id: int) -> list[str]:
-    """Make the new owner the cluster's issuer, which takes the registrar's notice period."""
+    """Replace the cluster's issuer with this account, or give notice of that. Returns instructions
+    if it cannot be done yet."""
     platform, owner = run.platform, run.address
     authority, registry = platform.authority, platform.registry
     if (issuer := await registry.read("issuerOf", cluster_id)) == owner:

@@ -63,7 +63,7 @@ def events_of(contract: str) -> Mapping[bytes, Event]:
 
 @cache
 def _cluster_topic(event: Event) -> int | None:
-    """The number of the topic with the cluster's id."""
+    """Return the position of `clusterId` among an event's topics, or None if it is not indexed."""
     names = [name for name, _ in event.indexed]
     return names.index("clusterId") + 1 if "clusterId" in names else None
 
@@ -189,7 +189,7 @@ def _pay(batch: IndexBatch, item: _Replayed, kind: str, account: Address, paid_t
 
 
 def _last_successor(ledger: ShareReplay, account: Address) -> Address:
-    """Follow the replacements of a lost wallet. Return the last, or `account` if it has none."""
+    """Return the wallet that finally replaced a lost `account`, or `account` if none did."""
     known = ledger.accounts.get(Earner(account))
     if known is None or known.successor is None:
         return account

@@ -52,7 +52,7 @@ class IndexStatus:
 
 
 class ChainIndex:
-    """The index. `queries` reads it; `running` keeps it up to date."""
+    """A database index of the platform's events. `running` updates it; `queries` reads it."""
 
     def __init__(
         self,
@@ -99,10 +99,10 @@ class ChainIndex:
             await self._database.close()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:
-        """Return the clusters in which `account` ever held shares, up to a final block.
+        """Return the clusters in which `account` ever held shares, as of `block`.
 
-        Returns None if the index differs from a contract, or does not reach `block` within a
-        second. After such a timeout, calls return None at once while the index is still behind.
+        Returns None if the index disagrees with a contract, or does not reach `block` within a
+        second. After such a timeout, calls return None at once until the index has caught up.
         """
         if not self._is_open or self._comparison.different:
             return None

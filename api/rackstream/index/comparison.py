@@ -37,7 +37,7 @@ _RECENT: Final = 256
 
 
 class ComparedAccount(NamedTuple):
-    """An account of a cluster's share."""
+    """Identifies a holder's income account in one cluster."""
 
     cluster_id: ClusterId
     key: Earner
@@ -56,7 +56,7 @@ class _Figures(NamedTuple):
 
 
 class IndexComparison:
-    """Finds accounts whose state in the index is wrong. `different` lists them."""
+    """Spot-checks indexed accounts against the contracts. `different` holds the mismatches."""
 
     def __init__(self, client: ChainClient, store: ChainIndexStore, metrics: IndexMetrics) -> None:
         self._client = client

@@ -53,7 +53,7 @@ NOT_INDEXED: Final = frozenset({"TestUsd"})
 
 
 class ChainIndexer:
-    """Follows the chain. `on_batch` is called after each transaction."""
+    """Copies new events from the chain into the index. `on_batch` is called after each commit."""
 
     def __init__(
         self,
@@ -176,7 +176,7 @@ class ChainIndexer:
         self._on_batch(batch)
 
     async def _advance(self, contracts: Mapping[Address, IndexedContract]) -> None:
-        """Read the next range of all contracts, and move the position to its end."""
+        """Index the next block range for all contracts."""
         first = self._next_block(contracts.values())
         last = min(self._target, first + self._range_blocks - 1)
         batch, end = await self._read(contracts, first, last)
@@ -190,8 +190,8 @@ class ChainIndexer:
     async def _read(
         self, contracts: Mapping[Address, IndexedContract], first: int, last: int
     ) -> tuple[IndexBatch, Block]:
-        """Return the index rows of these blocks, and the last block that was read. That is before
-        `last` if there are too many events."""
+        """Read a block range's events, and return their index rows and the last block read. The
+        range ends early if it has too many events."""
         planned = await self._client.block(last)
         addresses = list(contracts)
         groups = await map_concurrently(

@@ -105,8 +105,8 @@ class EventPosition:
 
 @dataclass(frozen=True, slots=True)
 class ClusterDay:
-    """The split of a cluster's income on one day. An amount is negative if more money left the
-    operator's escrow, or a retired cluster's reserve, than was added to it."""
+    """How a cluster's income was split on one day. An amount can be negative: money may leave the
+    operator's escrow, or a retired cluster's reserve."""
 
     day: date
     operator_usd6: int
@@ -128,7 +128,8 @@ class AccountDay:
 
 @dataclass(frozen=True, slots=True)
 class IncomePayment:
-    """A payment of `account`'s money. `kind` is `income`, `assigned`, `capital` or `sale`."""
+    """A payment of money owed to `account`, which `paid_to` received. `kind` is `income`,
+    `assigned`, `capital` or `sale`."""
 
     position: EventPosition
     time: int
@@ -142,7 +143,7 @@ class IncomePayment:
 
 @dataclass(slots=True)
 class Collection:
-    """A gateway's collection for a batch of requests to one cluster."""
+    """One gateway payment to a cluster for a batch of requests, with its royalty and fee."""
 
     time: int
     tx_hash: Digest
@@ -156,12 +157,14 @@ class Collection:
 
 
 class IndexQueries:
-    """Queries of the index. All raise StoreUnavailable if the database cannot be reached, and
-    NotStarted before the first block was read, or while a new contract's events are missing.
+    """Queries the event index for holders, income and payments.
+
+    All methods raise StoreUnavailable if the database is unreachable, and NotStarted while the
+    index is empty or is still reading a new contract's events.
     """
 
     def __init__(self, database: Database, is_open: Callable[[], bool] = lambda: True) -> None:
-        """Create the queries. The database may lack its tables until `is_open` returns true."""
+        """`is_open` returns whether the database's tables are ready."""
         self._reader = IndexReader(database)
         self._is_open = is_open
         self._shared: IndexSnapshot | None = None
@@ -217,8 +220,8 @@ class IndexQueries:
     async def cluster_days(
         self, cluster_id: ClusterId, days: int = 30, until: IndexedBlock | None = None
     ) -> list[ClusterDay]:
-        """The split of a cluster's income on each of these days, oldest first. The last day is
-        that of the block `until` (default: the last one in the index)."""
+        """Return how a cluster's income was split on each of the last `days` days, oldest first.
+        The last day is that of the block `until`, by default the last indexed block."""
         async with self._snapshot() as index:
             position = until or await _position(index)
             calendar = _days(position, days, None)
@@ -278,7 +281,8 @@ class IndexQueries:
     async def cluster_hours(
         self, cluster_id: ClusterId, hours: int, until: IndexedBlock
     ) -> dict[Epoch, ClusterFigures]:
-        """The figures of a cluster's last hours that were final at a block, oldest first."""
+        """Return a cluster's figures for its last `hours` final epochs as of `until`, oldest
+        first."""
         _check("hours", hours, MAX_PAGE)
         async with self._snapshot() as index:
             found = await index.final_hours(cluster_id, until.number, hours)
@@ -328,7 +332,8 @@ class IndexQueries:
         limit: int = 100,
         sales: bool = True,
     ) -> list[IncomePayment]:
-        """Payments of an account's income and capital, and for its `sales`, newest first."""
+        """List the income and capital paid to an account, newest first. With `sales`, include the
+        proceeds of its share sales."""
         _check("limit", limit, MAX_PAGE)
         place = None if before is None else (before.block, before.log_index)
         async with self._snapshot() as index:
@@ -356,7 +361,7 @@ def _complete(found: Position | None) -> IndexedBlock:
 
 
 def _days(position: IndexedBlock, days: int, last: date | None) -> list[date]:
-    """The requested days, and the day after them."""
+    """Return `days` consecutive dates that end on `last`, plus the following date."""
     _check("days", days, MAX_DAYS)
     end = last or day_of(position)
     return [end - timedelta(days=back) for back in range(days - 1, -2, -1)]

@@ -1,1 +1,1 @@
-"""Sends the transactions that fall due and need no role, above all distributions of income."""
+"""The keeper: sends routine transactions that anybody may send, such as income distributions."""

@@ -22,7 +22,8 @@ operations = APIRouter(tags=["operations"])
 
 
 def create_app(keeper: Keeper, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """The application; it runs `keeper` while it is up. `on_failure` gets an error that ends it."""
+    """Create the web application, which runs `keeper`. `on_failure` is called if the keeper
+    fails."""
     app = make_app(
         lifespan=running(keeper.run, on_failure),
         title="Rackstream keeper",
@@ -40,10 +41,9 @@ operations.get("/livez", summary="Whether the process lives")(get_livez)
 
 @operations.get("/readyz", summary="Whether the keeper can work", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
-    """200 if database, chain and disk work and the account can pay; else 503 with the reasons.
-
-    `warnings` are about loans, consents and leases, and do not keep the keeper from working.
-    """
+    """Returns 200 if the database, chain and disk work and the account can pay for gas. Otherwise
+    returns 503 with the reasons. `warnings` lists problems with loans, consents and leases, which
+    do not stop the keeper."""
     keeper: Keeper = request.app.state.keeper
     failures = await keeper.failures()
     return JSONResponse(

@@ -1,4 +1,4 @@
-"""The keeper's work.
+"""The keeper's main loop, which sends the transactions that are due.
 
 1. Find what is due (`finders.py`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_s`.
@@ -66,7 +66,7 @@ async def poll_each(finders: Sequence[TaskFinder]) -> None:
 
 
 class Keeper:
-    """A keeper. `run` waits for the node and the database, then works until cancelled."""
+    """Finds due transactions and sends them, within a daily gas budget. Start it with `run`."""
 
     def __init__(
         self,
@@ -151,7 +151,7 @@ class Keeper:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Problems that need a person's attention. The keeper itself can work."""
+        """Problems that need a person's attention, but do not stop the keeper."""
         return tuple(warning for finder in self._finders for warning in finder.warnings)
 
     async def _start(self) -> None:
@@ -205,7 +205,7 @@ class Keeper:
         return False
 
     def _turn(self, task: Task) -> int:
-        """Seconds from when a task is due until it is this keeper's turn."""
+        """Return this keeper's delay for a task, in seconds. Each keeper gets a different one."""
         if self._settings.turn_s == 0:
             return 0
         digest = keccak256(f"{self.address}/{task.purpose}".encode())

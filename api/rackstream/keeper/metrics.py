@@ -6,7 +6,7 @@ from rackstream.service.metrics import SendingMetrics
 
 
 class Metrics(SendingMetrics):
-    """The metrics of one process. Task finders add their own to `registry`."""
+    """The keeper's Prometheus metrics. Task finders add their own to `registry`."""
 
     def __init__(self) -> None:
         super().__init__("rackstream_keeper")

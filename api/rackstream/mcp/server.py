@@ -70,7 +70,7 @@ def create_server(client: Client) -> MCPServer[Any]:
 
 @contextmanager
 def _reporting() -> Iterator[None]:
-    """Turn our errors into tool errors."""
+    """Convert Rackstream errors and malformed gateway answers into MCP tool errors."""
     try:
         yield
     except RackstreamError as error:
@@ -87,7 +87,7 @@ async def _report_progress(context: Context[Any, Any]) -> None:
 
 
 class InferenceTools:
-    """The tools. Their docstrings are the descriptions that a model reads."""
+    """The MCP tools for buying inference. The AI assistant reads their docstrings."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -223,6 +223,6 @@ def _charge(answered: Answered) -> str:
 
 
 def _dollars(usd6: int | Fraction, decimals: int = 6) -> str:
-    """10⁻⁶ dollars as dollars and cents, with more decimals only where they are needed."""
+    """Format 10⁻⁶ dollars for display, with two decimals or as many more as are needed."""
     whole, _, part = fine_dollars(Fraction(usd6), decimals).partition(".")
     return f"{whole}.{part.rstrip('0').ljust(2, '0')}"

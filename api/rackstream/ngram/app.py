@@ -1,5 +1,6 @@
-"""The HTTP endpoints. An answer is generated completely before its first byte is sent, which takes
-two microseconds per token; a configured speed only delays sending.
+"""The n-gram model's OpenAI-compatible HTTP endpoints.
+
+An answer is generated in full before it is sent. A configured speed only delays the sending.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 
 
 class Service:
-    """The web application of a model.
+    """Serves an n-gram model over OpenAI's HTTP API.
 
     Args:
         tokens_per_second: Speed of each answer; 0: as fast as possible.

@@ -10,10 +10,11 @@ from rackstream.domain.payments.tokenizer import tokenize
 
 
 def embed(text: str, dimensions: int) -> list[float]:
-    """A deterministic embedding: a vector of length 1, or of length 0 for a text without tokens.
+    """Compute a text's embedding by feature hashing. It is a unit vector, or zero for an empty
+    text.
 
-    Each token (in lower case, without spaces) and each pair of tokens adds 1 or −1 to one
-    dimension. Its hash determines both, so texts with many common tokens are close to each other.
+    Each lower-cased token and each pair of tokens adds 1 or −1 to a dimension chosen by its hash.
+    Texts with many tokens in common are therefore close to each other.
     """
     tokens = [token.strip().lower() for token in tokenize(text)]
     counts = [0] * dimensions

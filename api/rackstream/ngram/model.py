@@ -59,9 +59,10 @@ class Completion:
 
 
 class NgramModel:
-    """Trains on 100 KB in about half a second; generates about half a million tokens per second.
+    """A toy language model that predicts each token from the three before it.
 
-    Raises InvalidInput if the text has no words.
+    It trains on 100 KB of `text` in about half a second, and generates about half a million tokens
+    per second. Raises InvalidInput if the text has no words.
     """
 
     def __init__(self, text: str) -> None:
@@ -111,7 +112,7 @@ class NgramModel:
 
 
 def _count(tokens: list[str], size: int) -> dict[tuple[str, ...], Followers]:
-    """The followers of each sequence of `size` tokens. The first token follows the last one."""
+    """Count which tokens follow each sequence of `size` tokens, wrapping around at the end."""
     counts: dict[tuple[str, ...], Counter[str]] = {}
     circle = tokens + tokens[:size]
     rows = zip(*(circle[at:] for at in range(size)), strict=False)
@@ -140,7 +141,7 @@ def _draw(followers: Followers, temperature: float, random: Random) -> str:
 
 
 def _stopped(made: list[str], stop: Sequence[str]) -> Completion | None:
-    """The completion, cut before the first stop text; None if it contains none."""
+    """Cut the generated tokens before the first stop string. Returns None if there is none."""
     if not stop:
         return None
     text = "".join(made)

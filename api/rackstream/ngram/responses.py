@@ -33,7 +33,7 @@ def to_json(data: object) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A completion for a request.
+    """A generated completion, which can be encoded as an OpenAI response or event stream.
 
     Attributes:
         id: 32 random hexadecimal digits.

@@ -68,7 +68,8 @@ class StreamOptions(_Body):
 
 
 class _Generating(_Body):
-    """A request that generates text. With vLLM's `ignore_eos`, it runs on to the token limit."""
+    """The fields shared by chat and text completions. `ignore_eos` forces output up to the
+    limit."""
 
     model: str
     max_tokens: Annotated[int, Field(ge=1)] | None = None
@@ -173,7 +174,7 @@ class EmbeddingsRequest(_Body):
 
 
 class TokenizeRequest(_Body):
-    """A prompt or the messages of a chat."""
+    """A request to count the tokens of either a prompt or chat messages."""
 
     model: str | None = None
     prompt: str | None = None

@@ -1,4 +1,4 @@
-"""Reads the samples of a GPU trace from a table: one in each row, or a column for each GPU."""
+"""Reads GPU samples from a table that has either one sample per row or one column per GPU."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _CACHED_NUMBERS: Final = 100_000
 
 
 class GpuRows:
-    """Iterates once over (row, milliseconds, busy basis points or None, the GPU's identity).
+    """Reads a GPU trace's table, and yields (row, time in ms, busy basis points or None, GPU).
 
     Raises:
         TableRefused: With the row and the violated rule.
@@ -74,7 +74,7 @@ class GpuRows:
 
     @property
     def ratio_remedy(self) -> str:
-        """The advice for a file in which 1 means fully busy."""
+        """Advice on how to declare that the file's values are ratios, where 1 means fully busy."""
         rows = self._rows
         if self._gpus:
             return rows.layout.remedy(f"gpu={self._pattern} (ratio)")
@@ -176,7 +176,7 @@ def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
 
 
 class _Values:
-    """Parses utilisation as basis points, and caches the results. `whole` means fully busy."""
+    """Parses utilisation cells into basis points. `whole` is the value that means fully busy."""
 
     def __init__(self, whole: int, name: str, known: dict[str, int | None] | None = None) -> None:
         self._whole = whole

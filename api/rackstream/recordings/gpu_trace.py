@@ -52,7 +52,7 @@ LONG_INTERVAL_MS = 900_000
 
 @dataclass(frozen=True, slots=True)
 class TraceSeries:
-    """One container's samples, ascending in time.
+    """The recorded samples of one GPU, in order of time.
 
     Attributes:
         at_ms: The times in the trace, in milliseconds.
@@ -75,7 +75,7 @@ class TraceSeries:
 
     @property
     def until_ms(self) -> int:
-        """The time of the last sample, which ends the service window and covers no time."""
+        """The time of the last sample, at which the GPU leaves service."""
         return self.at_ms[-1]
 
     def cover_ms(self, index: int) -> int:
@@ -115,12 +115,12 @@ class Trace:
 
     @property
     def start_ms(self) -> int:
-        """The time of the first sample of any container, in the trace."""
+        """The recorded time of the trace's first sample."""
         return min(series.from_ms for series in self.series)
 
     @property
     def end_ms(self) -> int:
-        """The time of the last sample of any container, in the trace."""
+        """The recorded time of the trace's last sample."""
         return max(series.until_ms for series in self.series)
 
     @property
@@ -129,7 +129,7 @@ class Trace:
 
     @property
     def notes(self) -> Iterator[str]:
-        """Sentences that tell the file's author what was left out or assumed."""
+        """Notes for the user on what was skipped or assumed when the file was read."""
         if self.rows_without_value:
             yield f"Rows of the trace without a value: {self.rows_without_value:,}."
         if self.repeated_rows:
@@ -139,12 +139,12 @@ class Trace:
         yield from self.doubts
 
     def part(self, number: int, parts: int) -> tuple[TraceSeries, ...]:
-        """Deal the containers round-robin to `parts` agents, and return those of agent `number`."""
+        """Divide the GPUs round-robin among `parts` agents, and return those of agent `number`."""
         return self.series[number::parts]
 
 
 class _Rows:
-    """One container's rows in the file's order."""
+    """The samples of one GPU, in the file's order."""
 
     __slots__ = ("at_ms", "busy_bps", "is_ordered", "rows")
 
@@ -156,7 +156,7 @@ class _Rows:
 
 
 def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> Trace:
-    """Parse the lines of a CSV file, header first.
+    """Parse and validate a GPU utilisation trace from the lines of a CSV file.
 
     Raises:
         TableRefused: With the row (lines count from 1, including the header) and the violated rule.
@@ -271,7 +271,7 @@ def _check_identity(identity: str, row: int) -> None:
 
 
 def _put_in_order(identity: str, rows: _Rows) -> int:
-    """Sort a container's rows by time and drop identical ones; returns how many were dropped."""
+    """Sort a GPU's rows by time, drop duplicates, and return how many were dropped."""
     order = sorted(range(len(rows.at_ms)), key=rows.at_ms.__getitem__)
     kept: list[int] = []
     for index in order:
@@ -323,7 +323,7 @@ def _interval(rows: _Rows, file_interval: int) -> int:
 
 
 def _pieces(interval: int) -> int:
-    """The number of samples into which a sample with this interval is split."""
+    """Return how often to repeat each sample so that no gap exceeds the maximum interval."""
     return -(-interval // MAX_SAMPLE_INTERVAL_MS)
 
 

@@ -27,12 +27,12 @@ class PowerModel:
     peak_watts: int
 
     def scaled_mj(self, busy_bps: int, for_ms: int) -> int:
-        """Energy in millijoules × 10,000, exact: 1 W for 1 ms is 1 mJ."""
+        """Return the energy used in `for_ms` at this utilisation, in 1/10,000 millijoules."""
         return for_ms * (self.idle_watts * BPS + (self.peak_watts - self.idle_watts) * busy_bps)
 
 
 class _Playback:
-    """One container's series in replay time."""
+    """Plays back one GPU's samples, shifted in time and optionally repeated."""
 
     __slots__ = ("_at_ms", "_busy_bps", "_energy_mj", "_gpu", "_period_mj", "_period_ms")
 
@@ -87,10 +87,10 @@ class _Playback:
 
 
 class Replay:
-    """The samples of one agent's containers, in replay time.
+    """Replays a recorded trace as the samples of one agent's GPUs.
 
-    Deterministic: equal arguments give equal samples and counters. An agent that restarts therefore
-    continues where it stopped and never contradicts its earlier samples.
+    Equal arguments give equal samples and counters. An agent that restarts therefore continues
+    where it stopped, and never contradicts its earlier samples.
     """
 
     def __init__(
@@ -162,7 +162,7 @@ def gpu_set_of_trace(
     anchor_ms: int | None = None,
     is_repeated: bool = False,
 ) -> GpuSet:
-    """The GPU set to register for a replay of `trace` by these agents, in the order of `part`.
+    """Build the GPU manifest for a replay of `trace`, dividing its GPUs among `agents`.
 
     A container is in service from its first to its last sample; in a repeated replay, from the
     anchor on without end.

@@ -48,12 +48,12 @@ MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
 _MILLION: Final = 1_000_000
 
 _FIRST_UNIX_TIME_US: Final = 10**9 * _MILLION
-"""Smaller timestamps count from the start of the recording, in an unknown unit."""
+"""Smaller timestamps are relative to the start of the recording, so their unit is a guess."""
 
 
 @dataclass(frozen=True, slots=True)
 class LlmRequest:
-    """One request.
+    """One inference request in a trace.
 
     Attributes:
         at_us: Microseconds after the trace's first request, rounded down.
@@ -96,7 +96,7 @@ class CompactRequests(Sequence[LlmRequest]):
 
 @dataclass(frozen=True, slots=True)
 class LlmTrace:
-    """Requests in order of time, at least one.
+    """A trace of one or more inference requests, in order of time.
 
     Attributes:
         name: The file's name, or `self-made`.
@@ -124,7 +124,7 @@ class LlmTrace:
 
 
 def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> LlmTrace:
-    """Parse the lines of a CSV file, header first.
+    """Parse and validate a trace of inference requests from the lines of a CSV file.
 
     Raises:
         TableRefused: With the row (lines count from 1, including the header) and the violated rule.
@@ -172,8 +172,7 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
 
 
 class _Tokens:
-    """Parses the token counts of one column. The cache of results has at most MAX_TOKENS
-    entries."""
+    """Parses the token counts of one column, and caches the results."""
 
     def __init__(self, rows: Rows, key: str) -> None:
         rows.unit_of(key, {"": None, "tokens": None})

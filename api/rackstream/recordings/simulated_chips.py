@@ -42,7 +42,7 @@ def simulated_evidence(family: str, pdi: str, nonce: bytes) -> Evidence:
 
 
 def entry_of(evidence: Evidence) -> dict[str, str]:
-    """The evidence as NVIDIA's tools write it."""
+    """Encode evidence in the JSON format of NVIDIA's attestation tools."""
     chain = "".join(map(ssl.DER_cert_to_PEM_cert, evidence.certificates)).encode()
     return {
         "evidence": b64encode(evidence.report).decode(),

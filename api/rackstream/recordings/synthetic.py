@@ -24,7 +24,7 @@ _DAY_SECONDS = 86_400
 
 
 def self_made_rows(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) -> Iterator[str]:
-    """The lines of a GPU trace as a CSV file, header first.
+    """Generate a synthetic GPU trace as the lines of a CSV file.
 
     Args:
         gpus: The number of containers, 1 to 10,000.
@@ -38,16 +38,14 @@ def self_made_rows(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) 
 
 
 def self_made_trace(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) -> Trace:
-    """Build the trace that `read_trace` makes of `self_made_rows`, ten times as fast. Raises
-    OutOfRange.
-    """
+    """Generate a synthetic GPU trace, equal to parsing `self_made_rows`. Raises OutOfRange."""
     series = tuple(_all_series(gpus, hours, interval_seconds))
     rows = sum(len(track.at_ms) for track in series)
     return Trace(SELF_MADE, series, rows, 0, 0, (), interval_seconds * 1_000)
 
 
 def self_made_llm_trace(requests: int = 600, seconds: int = 300) -> LlmTrace:
-    """A request trace named `self-made`.
+    """Generate a synthetic trace of inference requests.
 
     Args:
         requests: The number of requests, 1 to 1,000,000.

@@ -1,6 +1,7 @@
-"""The checks behind a service's `/readyz`. Its alert rules and `rackstream status` show the same.
+"""The readiness checks behind a service's `/readyz`, its alerts and `rackstream status`.
 
-Probes are frequent, and providers bill each request, so a healthy service asks no node for them.
+Probes are frequent and node providers bill each request, so a healthy service answers them without
+calling a node.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ async def _chain_failure(client: ChainClient) -> str | None:
 async def watch_health(
     failures: Callable[[], Awaitable[Mapping[str, str]]], metrics: SendingMetrics
 ) -> None:
-    """Export the failing checks until cancelled."""
+    """Run the readiness checks periodically, and export the failures as metrics."""
     while True:
         metrics.failing(await failures())
         await asyncio.sleep(_PAUSE_SECONDS)

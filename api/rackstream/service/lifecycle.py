@@ -101,8 +101,8 @@ async def run_service(
     metrics: ServiceMetrics,
     lock: DatabaseLock,
 ) -> None:
-    """Start, retrying while dependencies are unavailable, and run until cancelled. `on_wait` gets
-    the reason of each failed attempt.
+    """Start a service and run its loops until cancelled. The start is retried while the database
+    or the node is unavailable; `on_wait` gets each error.
 
     Raises:
         ConfigurationError: Retrying cannot help: the node is on another chain, or the database
@@ -145,7 +145,7 @@ async def watch_nodes(
 async def retry_start(
     start: Callable[[], Awaitable[None]], on_wait: Callable[[RackstreamError], None]
 ) -> None:
-    """Call `start` until the database and the node are available."""
+    """Retry `start` until it succeeds, for as long as the database or the node is unavailable."""
     last_message = None
     while True:
         try:

@@ -32,7 +32,7 @@ class _Requests:
 
 
 class ServiceMetrics:
-    """A service's metrics, in their own registry. `prefix` starts the names of the shared ones."""
+    """The Prometheus metrics that every service has. Their names start with `prefix`."""
 
     def __init__(self, prefix: str) -> None:
         self.registry = CollectorRegistry()
@@ -51,7 +51,7 @@ class ServiceMetrics:
         age.set_function(lambda: providers.head_age_seconds)
 
     def expect_loop(self, name: str) -> None:
-        """Start the count of this loop's crashes at 0."""
+        """Export a loop's crash counter at 0, so that Prometheus sees its first increase."""
         self._crashes.labels(name)
 
     def crashed(self, name: str) -> None:

@@ -56,7 +56,12 @@ _CALLS: Final = "(address,uint256,bytes)[]"
 
 
 class Paymaster:
-    """The paymaster's proxy. It sends the platform's `context`, and drops the wallet's own."""
+    """Proxies wallets' requests for sponsored gas to the platform's paymaster, within daily
+    budgets.
+
+    It replaces the wallet's ERC-7677 `context` with the platform's. The chain index must have
+    created the database's tables.
+    """
 
     def __init__(
         self,
@@ -69,7 +74,6 @@ class Paymaster:
         wallet_wei: int,
         day_wei: int,
     ) -> None:
-        """The chain index must have created the database's tables."""
         self._platform, self._clock, self._url, self._context = platform, clock, url, context
         self._gas = SponsoredGas(database_url, wallet_wei, day_wei)
         self._http = httpx.AsyncClient(verify=tls_context(), timeout=20)
@@ -82,7 +86,8 @@ class Paymaster:
     async def ticket(
         self, wallet: Address, steps: Sequence[Step], ip: str, fee_wei: int
     ) -> str | None:
-        """Issue a ticket for these steps and return its id; None if their gas is not sponsored."""
+        """Issue a ticket that sponsors the gas of these steps. Returns its id, or None if the
+        wallet is not admitted or a budget is used up."""
         if not await self._platform.identity.can_receive(wallet):
             return None
         calls = encode([_CALLS], [[(step.to, 0, step.data) for step in steps]])

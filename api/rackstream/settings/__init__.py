@@ -1,4 +1,4 @@
-"""The services' settings, from environment variables. No other module reads the environment.
+"""The services' settings, read from environment variables.
 
 Each service has a module of its name, with one frozen class and its own prefix. Settings that all
 services on a machine share (chain id, clock, RPC URL, oracle, folder of deployments) can also be

@@ -22,7 +22,8 @@ def _command(text: str) -> list[str]:
 
 
 class AccessSettings(FinalitySettings):
-    """Runs a hook that opens this machine to lessees' SSH keys, and closes it at resale or end.
+    """Runs a hook that grants lessees SSH access to this machine, and revokes it when their lease
+    ends or is resold.
 
     It only reads the chain and needs no key.
     """
@@ -36,13 +37,13 @@ class AccessSettings(FinalitySettings):
     """The UUIDs of this machine's GPUs, separated by commas or white space."""
 
     hook: Annotated[tuple[str, ...], NoDecode, BeforeValidator(_command)] = Field(min_length=1)
-    """A program with its arguments. It also gets `open` or `close`, and JSON as input."""
+    """The hook's command line. It is run with `open` or `close` appended, and JSON as input."""
 
     hook_timeout_s: int = Field(60, ge=1, le=3_600)
-    """Seconds after which the hook is killed, to be tried again."""
+    """Seconds after which the hook is killed. It is then run again later."""
 
     data_dir: Path = Path("var/access")
-    """Folder in which it remembers what is open."""
+    """Folder in which the service records who has access."""
 
     poll_ms: int = Field(5_000, ge=10, le=60_000)
     """Milliseconds between two polls of the leases."""

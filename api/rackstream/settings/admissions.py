@@ -20,8 +20,7 @@ class AdmissionsSettings(BookkeepingSettings):
 
     origins: Origins = Field(min_length=1, max_length=8)
     """Origins of the platform's web pages, such as https://invest.example, separated by commas.
-    Applicants can sign in only there.
-    """
+    Applicants can sign in only on these pages."""
 
     check_url: str | None = Field(None, pattern=r"^https?://\S*\{code\}\S*$")
     """URL of the provider's identity check, with {code} in the place of the application's code.
@@ -48,9 +47,8 @@ class AdmissionsSettings(BookkeepingSettings):
     """Maximum number of applications from one IP address in a day."""
 
     admit_all: bool = False
-    """Admit every applicant at once, unless it was revoked. Only with test money."""
+    """Admit every applicant at once, except revoked ones. Allowed only with test money."""
 
     faucet_day_usd: int = Field(0, ge=0, le=10**9)
-    """Test dollars that all wallets together can get within 24 hours. Each gets at most 10,000.
-    0 means no faucet. Only with test money, and after `rackstream dev minter`.
-    """
+    """Most test dollars that the faucet gives out in 24 hours; 0 turns it off. Each wallet gets at
+    most 10,000. Needs test money, and `rackstream dev minter`."""

@@ -75,20 +75,21 @@ class AgentSettings(DirectorySettings, KeySettings):
     """URL of the chain's node, for PLATFORM_URL and for the chain's clock."""
 
     sample_interval_ms: int = Field(60_000, ge=MIN_SAMPLE_INTERVAL_MS, le=MAX_SAMPLE_INTERVAL_MS)
-    """Milliseconds between samples of a live source, as in the GPU set."""
+    """Milliseconds between samples of real GPUs. Must match the cluster's GPU manifest."""
 
     gpus: Annotated[tuple[str, ...], NoDecode] = ()
     """UUIDs of the GPUs to sample, separated by commas. Default: all that a live source finds."""
 
     attested: bool = False
-    """Let the chips sign once an hour, as an attested cluster needs. The GPUs' names then end in
-    their PDIs: nvml reads them, dcgm needs them in GPUS."""
+    """Have each GPU's chip sign a proof every hour, as an attested cluster requires. GPU names must
+    then end in the chip's device id (PDI): nvml reads it, and dcgm needs it in GPUS."""
 
     attest_command: str = "nvattest collect-evidence --format json --nonce"
-    """Prints the chips' reports. It gets the nonce as its last argument, and no shell is used."""
+    """Command that prints the chips' attestation reports. The nonce is appended as its last
+    argument. No shell is used."""
 
     simulated_chips: str = Field("", pattern="^(G[A-Z][0-9]{3})?$")
-    """The family of simulated chips that sign instead, such as GH100; on the local chain only."""
+    """Sign with simulated chips of this family, such as GH100. Only on the local chain."""
 
     dcgm_url: str = "http://127.0.0.1:9400/metrics"
     """URLs of the metrics of all dcgm-exporters to read, separated by commas."""
@@ -103,12 +104,12 @@ class AgentSettings(DirectorySettings, KeySettings):
     """The trace's layout, if its header is not enough: `time=NAME,value=NAME` (docs/files.md)."""
 
     anchor_ms: int | None = Field(None, ge=0, le=2**53 - 1)
-    """Time of the trace's first sample, in Unix milliseconds. Default: as recorded; the
-    self-made one repeats, and its samples begin now."""
+    """Time at which a trace's replay starts, in Unix milliseconds. Default: the recorded time, or
+    now for the self-made trace, which repeats."""
 
     silent_until_ms: int = Field(0, ge=0, le=2**53 - 1)
-    """Samples of a trace up to this Unix millisecond are left out, unless they were stored before:
-    the time in which the agent was stopped stays downtime."""
+    """Skip a trace's unsent samples up to this Unix millisecond, so that the time in which the
+    agent was stopped counts as downtime."""
 
     loop: bool = False
     """Repeat the trace without end."""
@@ -126,9 +127,8 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Power of a fully used GPU in a trace."""
 
     billable: BillableKind | None = None
-    """busy: all busy time is billable; none: no time is. Default: busy for a trace, none for
-    live sources.
-    """
+    """Which GPU time counts as billable: busy (all busy time) or none. Default: busy for a trace,
+    none for real GPUs."""
 
     max_batch_samples: int = Field(5_000, ge=1, le=MAX_BATCH_SAMPLES)
     """Maximum number of samples in a batch; a full batch is sent immediately."""
@@ -146,12 +146,11 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Longest pause between two attempts, in seconds."""
 
     exit_after_s: int = Field(300, ge=1, le=86_400)
-    """Seconds without a reading of any GPU after which the agent exits with status 1, to be
-    restarted.
-    """
+    """The agent exits with status 1, so that it can be restarted, after this many seconds without a
+    reading from any GPU."""
 
     release_s: int = Field(20, ge=1, le=3_600)
-    """Seconds for which the signal SIGUSR1 closes the GPUs, so that they can be reset."""
+    """Seconds for which the agent releases the GPUs after SIGUSR1, so that they can be reset."""
 
     host: str = "127.0.0.1"
     """Address of the health endpoint."""
@@ -163,9 +162,8 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Hours after which batches that a reporter did not accept are dropped."""
 
     first_sequence: int = Field(1, ge=1, le=2**53 - 1)
-    """First sequence number of a new outbox. After the loss of a disk, a number above the last
-    one used.
-    """
+    """First sequence number of a new outbox. If the old outbox was lost, set this above the last
+    number used."""
 
     @field_validator("reporters", "gpus", mode="before")
     @classmethod
@@ -175,7 +173,8 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     @property
     def attest_environment(self) -> dict[str, str]:
-        """The environment of `attest_command`: without the settings, which can have the key."""
+        """The environment for `attest_command`. RACKSTREAM_ variables are removed: one may be a
+        key."""
         return {name: it for name, it in os.environ.items() if not name.startswith("RACKSTREAM_")}
 
     @property

@@ -18,6 +18,5 @@ class AuditSettings(ChainSettings, ArchiveSettings):
     model_config = variables("RACKSTREAM_AUDIT_")
 
     switch_overs: SwitchOvers = Field(default_factory=dict)
-    """The first epoch of each version of the rules for GPU figures, `version=epoch` separated by
-    commas, if the platform's reporters use others than this release.
-    """
+    """The first epoch of each version of the rules for GPU figures, as `version=epoch` separated by
+    commas. Needed only if the reporters' schedule differs from this release's."""

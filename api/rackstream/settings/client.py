@@ -26,10 +26,10 @@ class ClientSettings(KeySettings):
     """Account whose balance a session key spends. Default: the key's own account."""
 
     api_key: SecretStr | None = None
-    """API key, instead of a key: contains a session key and its payer. It is never sent."""
+    """An API key, to use instead of a private key. It signs locally, and is never sent."""
 
     gateway: Account | None = None
-    """Account to which the gateway's vouchers are made out. Required without an API key."""
+    """The gateway's account, which the vouchers pay. Required without an API key."""
 
     chain_id: int | None = Field(None, ge=1, le=UINT64_MAX)
     """The chain's id. Required without an API key."""
@@ -57,9 +57,9 @@ class PayerSettings(ClientSettings):
     chain_id: int = Field(ge=1, le=UINT64_MAX)
 
     def channel(self) -> tuple[Signer, Address]:
-        """The key that signs vouchers, and the account that pays.
+        """Return the key that signs vouchers, and the account that pays.
 
-        Raises: KeyRefused: As `signer`; or an invalid API key, or one in addition to another key.
+        Raises KeyRefused if the key or API key is missing or invalid, or if both are given.
         """
         if self.api_key is None:
             signer = self.signer(self.chain_id)

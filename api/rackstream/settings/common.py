@@ -177,9 +177,8 @@ class DirectorySettings(ServiceEnvironment):
     """Settings of a service that needs the reporters' URLs."""
 
     platform_url: str | None = Field(None, pattern=r"^https?://\S+$")
-    """The platform's address, such as https://invest.example. The service then follows the URLs
-    that the reporters publish there. URLs in its own settings take precedence.
-    """
+    """The platform's URL, such as https://invest.example. The service looks up the reporters' URLs
+    there, unless its own settings list them."""
 
 
 class KeySettings(ServiceEnvironment):
@@ -195,16 +194,16 @@ class KeySettings(ServiceEnvironment):
     """A file with the keystore's password."""
 
     def signer(self, chain_id: int) -> Signer:
-        """The key for signing on this chain.
+        """Load the private key for signing on this chain.
 
-        Raises: KeyRefused: There is no key or more than one, a plain or well-known key off the
-            local chain, or an unreadable keystore.
+        Raises KeyRefused if there is no key, more than one, or an unreadable keystore. Plain and
+        well-known keys are also refused, except on the local chain.
         """
         return open_key(self.key, self.keystore, self.keystore_password_file, chain_id)
 
 
 class ServiceSettings(FollowerSettings, KeySettings):
-    """Settings of a server with transactions and a database. Each has its own folder and port."""
+    """Settings of a server that sends transactions and has a database."""
 
     data_dir: Path
 
@@ -219,9 +218,8 @@ class ServiceSettings(FollowerSettings, KeySettings):
     """
 
     poll_ms: int = Field(500, ge=10, le=60_000)
-    """Milliseconds between two requests for new blocks. Unless this is set, it is some seconds on a
-    public chain, whose providers bill each request.
-    """
+    """Milliseconds between two requests for new blocks. On a public chain the default is several
+    seconds instead, because providers bill each request."""
 
     PUBLIC_POLL_MS: ClassVar[int] = 15_000
 
@@ -246,8 +244,8 @@ class FinalitySettings(FollowerSettings):
     """Settings of a service that reads only final blocks."""
 
     confirmations: int | None = Field(None, ge=0, le=1_000)
-    """Blocks to wait until a transaction counts as final. Default: 0 on the local chain; on others,
-    the blocks of 24 seconds, and at least 12."""
+    """Blocks to wait until a transaction counts as final. Default: 0 on the local chain; elsewhere,
+    24 seconds' worth of blocks, but at least 12."""
 
     @property
     def depth(self) -> int | None:
@@ -265,10 +263,9 @@ _Settings = TypeVar("_Settings", bound=BaseSettings)
 
 
 def load(settings: type[_Settings], **given: Any) -> _Settings:
-    """Load a service's settings from the environment, except those that are `given`.
+    """Load a service's settings from the environment. Values in `given` take precedence.
 
-    Raises: ConfigurationError: With every missing or invalid variable. It does not contain their
-        values, because some are secret.
+    Raises ConfigurationError, which names every missing or invalid variable, but not its value.
     """
     try:
         return settings(**given)

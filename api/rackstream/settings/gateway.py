@@ -51,14 +51,12 @@ class GatewaySettings(BookkeepingSettings):
     """Minimum seconds between two collections of vouchers."""
 
     coin_usd: int | None = Field(None, ge=0, le=10**7)
-    """Price of the chain's coin in dollars, to compare gas with amounts; 0 if gas does not count.
-    Default: 5,000 on Ethereum, Optimism, Base and Arbitrum, else 0.
-    """
+    """Dollar price of the chain's coin, used to decide whether a payment is worth its gas; 0
+    ignores gas. Default: 5,000 on Ethereum, Optimism, Base and Arbitrum, else 0."""
 
     collect_least_usd6: int = Field(1, ge=1, le=10**12)
-    """Minimum amount of a collection, in 10⁻⁶ dollars. Unless this is set, it is 20 times what the
-    gas costs.
-    """
+    """Minimum amount of a collection, in 10⁻⁶ dollars. Unless this is set, the minimum is 20 times
+    the collection's gas cost."""
 
     collect_within_s: int = Field(86_400, ge=1, le=30 * 86_400)
     """Seconds after which a charge is collected even below the minimum amount, unless its gas costs
@@ -70,10 +68,9 @@ class GatewaySettings(BookkeepingSettings):
     """
 
     credit_usd6: int = Field(10_000_000, ge=1, le=10**15)
-    """Maximum amount that a payer can owe in excess of the locked amount, in 10⁻⁶ dollars. It is at
-    risk, because another gateway could collect the payer's balance first. Half of it triggers a
-    collection.
-    """
+    """Most that a payer may owe beyond their locked funds, in 10⁻⁶ dollars. This amount is at risk,
+    because another gateway could collect the payer's balance first. Reaching half of it triggers a
+    collection."""
 
     lock_above_usd6: int = Field(0, ge=0, le=10**15)
     """Maximum amount that one channel can owe without a lock, in 10⁻⁶ dollars; less than
@@ -100,10 +97,9 @@ class GatewaySettings(BookkeepingSettings):
     """Minimum amount of an x402 payment to one of the PAYEES, in 10⁻⁶ dollars."""
 
     refund_day_usd6: int = Field(10_000_000, ge=0, le=10**15)
-    """Maximum amount per day that the gateway refunds from its own dollars, in 10⁻⁶ dollars, for
-    x402 payments that others submitted to the stablecoin. Further refunds wait; a single refund
-    above the limit waits until the limit is raised.
-    """
+    """Most that the gateway refunds per day from its own balance, in 10⁻⁶ dollars. It owes refunds
+    for the unused part of x402 payments that somebody else settled. Refunds above the limit wait
+    for a later day, or for a higher limit."""
 
     connect_s: float = Field(3.0, gt=0, le=60)
     """Timeout for connecting to a model server, in seconds."""

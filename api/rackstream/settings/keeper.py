@@ -32,13 +32,11 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     PUBLIC_POLL_MS = 90_000
 
     interval_s: int = Field(3_600, ge=0, le=86_400)
-    """Minimum seconds between two distributions of a cluster's income, including those of
-    others."""
+    """Minimum seconds between two distributions of a cluster's income, whoever sends them."""
 
     least_usd6: int = Field(5_000_000, ge=1, le=10**15)
-    """Minimum amount of a distribution or another payment that it makes, in 10⁻⁶ dollars. Smaller
-    income accumulates.
-    """
+    """Smallest distribution or other payment that the keeper sends, in 10⁻⁶ dollars. Smaller
+    amounts accumulate."""
 
     least_coverage_bps: int = Field(12_500, ge=0, le=1_000_000)
     """The keeper warns if a cluster's debt service coverage (DSCR) is below this, in 1/10,000."""
@@ -47,10 +45,10 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """Also close an auction far below the cluster's book value, or while income is paused."""
 
     reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
-    """URLs of the reporters, separated by commas. Leases are settled with their statements."""
+    """URLs of the reporters, separated by commas. The keeper needs their data to settle leases."""
 
     lease_hours: int = Field(24, ge=1, le=168)
-    """A lease is settled when this many of its hours are final, or its last one is."""
+    """Settle a lease once this many unsettled hours are final, or once its last hour is final."""
 
     share_loan_hours: int = Field(24, ge=1, le=720)
     """Hours between two collections of the income that repays a loan against shares."""
@@ -59,9 +57,8 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """Maximum gas cost within 24 hours, in gwei; 10,000,000 gwei are 0.01 ether."""
 
     turn_s: int = Field(60, ge=0, le=3_600)
-    """Longest time that this keeper waits with a due transaction, in seconds. Each keeper waits for
-    a different time, so that only one sends it. 0 if this is the only one.
-    """
+    """Longest delay before this keeper sends a due transaction, in seconds. Each keeper picks a
+    different delay, so that only one sends it. Use 0 if there is no other keeper."""
 
     @property
     def day_wei(self) -> int:

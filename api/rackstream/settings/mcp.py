@@ -8,9 +8,8 @@ from rackstream.settings.common import ServiceEnvironment, variables
 
 
 class McpSettings(ServiceEnvironment):
-    """Lets an AI assistant buy inference, by the Model Context Protocol over standard input and
-    output. The assistant's settings start this command and contain these variables.
-    """
+    """Lets an AI assistant buy inference through the Model Context Protocol (MCP), over standard
+    input and output. Put this command and its variables into the assistant's configuration."""
 
     model_config = variables("RACKSTREAM_MCP_")
 
@@ -18,7 +17,7 @@ class McpSettings(ServiceEnvironment):
     """The gateway's URL."""
 
     api_key: SecretStr
-    """An API key. It is never sent."""
+    """An API key. It signs payments locally, and is never sent."""
 
     limit_usd: str
     """The most that the assistant may spend until this command is started again, in dollars."""

@@ -82,18 +82,16 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """The other reporters, `0xAddress=http://host:port` separated by commas."""
 
     public_url: str | None = None
-    """The https URL at which others reach this reporter. It signs and publishes it at PLATFORM_URL
-    once it is in the set.
-    """
+    """The https URL at which others reach this reporter. The reporter publishes it at PLATFORM_URL
+    once it belongs to the reporter set."""
 
     peer_timeout_s: float = Field(10.0, gt=0, le=300)
     """Timeout for requests to a peer, in seconds."""
 
     switch_overs: SwitchOvers = Field(default_factory=dict)
-    """The first epoch of each version of the rules, `version=epoch` separated by commas. All
-    reporters of a deployment need the same. Default: those of the deployment record, or else of
-    this release.
-    """
+    """The first epoch of each version of the rules, as `version=epoch` separated by commas. All
+    reporters must use the same schedule. Default: the deployment record's, or else this
+    release's."""
 
     retention_days: int | None = Field(None, ge=14, le=36_500)
     """Delete samples after this many days, at least 14, also from the archive. Hours that are
@@ -101,14 +99,12 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """
 
     restored_at: int = Field(0, ge=0)
-    """Unix second at which the database was restored from a backup. The reporter then does not
-    contradict what it may have signed until then.
-    """
+    """Unix time at which the database was restored from a backup. The reporter then avoids
+    contradicting reports that it may have signed before the restore."""
 
     def rule_schedule(self, recorded: Mapping[int, Epoch]) -> RuleSchedule:
-        """Return the schedule of rule versions, given the one in the deployment record. Raises
-        ConfigurationError.
-        """
+        """Build the schedule of rule versions from SWITCH_OVERS and the deployment record's
+        schedule. Raises ConfigurationError."""
         try:
             return schedule_of(recorded, self.switch_overs)
         except InvalidInput as error:
@@ -117,10 +113,10 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
             ) from error
 
     def signing_key(self) -> Signer | RemoteKey:
-        """The key that signs reports.
+        """Return the local or remote key that signs reports.
 
-        Raises: KeyRefused: As `signer`; or a remote signer in addition to a key, without an
-            account, or with plain http over a network.
+        Raises KeyRefused if it is missing or invalid, if both kinds are given, or if a remote
+        signer would be reached by plain http over a network.
         """
         if self.signer_url is None and self.signer_address is None:
             if self.key is None and self.keystore is None:
@@ -133,10 +129,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         )
 
     def transmitting_key(self) -> Signer | RemoteKey | None:
-        """The key that sends transactions; None if it is the one that signs reports.
-
-        Raises: KeyRefused: As `signing_key`.
-        """
+        """Return the key that sends transactions, or None to use the signing key. Raises
+        KeyRefused."""
         key, keystore = self.transmitter_key, self.transmitter_keystore
         password_file = self.transmitter_keystore_password_file
         url, address = self.transmitter_signer_url, self.transmitter_signer_address

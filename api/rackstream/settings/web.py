@@ -25,9 +25,9 @@ def _split(value: object) -> object:
 
 
 class WebSettings(DirectorySettings, FinalitySettings):
-    """Serves web pages that show clusters and portfolios as the chain has them.
+    """Serves the web pages and REST API for clusters and portfolios.
 
-    It only reads and needs no key. With a database it also shows what happened before.
+    It only reads the chain and needs no key. With a database, it also shows history.
     """
 
     model_config = variables("RACKSTREAM_WEB_")
@@ -39,7 +39,7 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """Port to listen on; 0 takes a free one and logs it."""
 
     cache_ms: int = Field(3_000, ge=0, le=60_000)
-    """Milliseconds for which all visitors see the same block."""
+    """Milliseconds for which the chain's state is cached, for all visitors."""
 
     rates: Annotated[tuple[FilePath, ...], NoDecode, BeforeValidator(_split)] = ()
     """Files of daily exchange rates, separated by commas, for amounts in other currencies. They are
@@ -60,9 +60,8 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """
 
     reporters: NodeUrls = Field((), max_length=8)
-    """URLs of reporters, separated by commas. The first that answers says which of an operator's
-    nodes send samples. Default: the pages show no nodes.
-    """
+    """URLs of reporters, separated by commas. The pages ask them which of an operator's machines
+    send samples. Default: the pages do not list machines."""
 
     documents_dir: DirectoryPath | None = None
     """Folder with prospectuses, and with each cluster's documents in the subfolder with its id.
@@ -78,14 +77,12 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """URL of a KYC provider's own page for applying, if there is no ADMISSIONS_URL."""
 
     admissions_url: str | None = Field(None, pattern=r"^https?://\S+$")
-    """URL of `rackstream admissions`, to which this server passes applications. Its ORIGINS must
-    include these pages. Default: visitors cannot apply here.
-    """
+    """URL of `rackstream admissions`, to which this server forwards applications. That service's
+    ORIGINS must include these pages. Default: visitors cannot apply here."""
 
     paymaster_url: str | None = Field(None, pattern=r"^https?://\S+$", repr=False)
     """URL of a paymaster (ERC-7677) that pays admitted wallets' network fees. Visitors never see
-    it. It needs DATABASE_URL, which keeps the budgets. Default: wallets pay their own fees.
-    """
+    it. Requires DATABASE_URL, to track the budgets. Default: wallets pay their own fees."""
 
     paymaster_context: dict[str, Any] = Field(default={})
     """A JSON object that the paymaster gets with each request, such as the id of a policy."""
@@ -97,9 +94,8 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """Maximum fees paid for all wallets within 24 hours, in gwei."""
 
     wallet_rpc_url: _PublicUrl | None = None
-    """URL of a public node, with which a wallet can add the chain. Visitors see it. Default: none;
-    on the local chain, the first of RPC_URL if it is on this machine.
-    """
+    """URL of a public node, which wallets use when they add the chain. Visitors see it. Default:
+    none, except on the local chain, where it is the first RPC_URL if that is on this machine."""
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
     """debug, info, warning or error."""

@@ -1,1 +1,1 @@
-"""`rackstream statement`: a holder's income in a year, for its tax adviser."""
+"""`rackstream statement`: a holder's yearly income statement, for tax returns."""

@@ -30,7 +30,7 @@ EARNED: Final = ("day", "cluster", "share", "source", "usd", "units")
 KINDS: Final = ("xlsx", "csv", "json")
 PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to", "transaction")
 TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
-"""The columns of trades. Shares and dollars are negative if the holder gave them."""
+"""The columns of the trades table. Outgoing shares and dollars are negative."""
 
 _OPTIONAL: Final = ("interest paid", "trades")
 """The tables that get a file or a sheet only if they have rows."""
@@ -188,7 +188,7 @@ def _text(value: object) -> str:
 
 
 def kind_of(path: Path) -> str:
-    """The format in KINDS that a file's extension names. Raises Malformed."""
+    """Return the output format that a file's extension implies. Raises Malformed."""
     kind = path.suffix.lower().removeprefix(".")
     if kind not in KINDS:
         raise Malformed("file", path.name, "a name that ends in .xlsx, .csv or .json")
@@ -196,7 +196,7 @@ def kind_of(path: Path) -> str:
 
 
 def write(statement: IncomeStatement, kind: str, path: Path) -> list[Path]:
-    """Write the statement as one of KINDS. Returns the files, since CSV has several."""
+    """Write the statement as xlsx, csv or json. Returns the written files; CSV has several."""
     if kind == "csv":
         return write_csv(statement, path)
     if kind == "json":
@@ -245,7 +245,7 @@ def _csv_cell(value: object) -> str:
 
 
 def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
-    """Write a workbook with the sheets Summary, Earned, Paid out, and those of _OPTIONAL."""
+    """Write the statement as an Excel workbook: a summary sheet, and a sheet for each table."""
     # Imported here because other formats do not need it.
     from openpyxl import Workbook
 
@@ -269,7 +269,7 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
 
 
 def _lay_out(sheet: Worksheet) -> None:
-    """Put titles above their values, and print all columns on the same page."""
+    """Align the cells, and set the sheet to print in landscape, one page wide."""
     from openpyxl.styles import Alignment
     from openpyxl.worksheet.properties import PageSetupProperties
 

@@ -41,8 +41,8 @@ class MissingEvents(ChainError):
 
 
 class Source(StrEnum):
-    """The source of earned income: own shares, income that other owners have assigned, or own
-    shares in a loan wallet."""
+    """Where earned income comes from: the holder's own shares, income assigned by other owners, or
+    the holder's shares that are pledged as loan collateral."""
 
     SHARES = "shares"
     ASSIGNED = "assigned"
@@ -50,8 +50,8 @@ class Source(StrEnum):
 
 
 class PaymentKind(StrEnum):
-    """The kind of a payout: income of own shares, income that others have assigned, the proceeds of
-    a retired cluster, the price of sold shares, or the two parts of a loan's repayment."""
+    """The reason for a payout. CAPITAL is the proceeds of a retired cluster, and SALE is the price
+    of sold shares. ASSIGNED is income from other owners' shares."""
 
     INCOME = "income"
     ASSIGNED = "assigned income"
@@ -63,7 +63,7 @@ class PaymentKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """The share of a cluster, or the vault share of its loan. Its issuer chose the symbol."""
+    """Identifies a token that pays income: a cluster's share, or a vault share of its loan."""
 
     cluster_id: ClusterId
     symbol: str
@@ -82,9 +82,8 @@ class EarnedDay:
 
 @dataclass(frozen=True, slots=True)
 class Payout:
-    """One payment, in 10⁻⁶ dollars. `paid_to` is the holder, the payee that the holder chose, or
-    its loan wallet; for interest that the holder paid, the lender.
-    """
+    """One payment on a statement, in 10⁻⁶ dollars. `paid_to` is the address that received it: the
+    holder, their chosen payee or loan wallet, or a lender to whom they paid interest."""
 
     at: datetime
     share: Share
@@ -96,7 +95,7 @@ class Payout:
 
 @dataclass(frozen=True, slots=True)
 class Trade:
-    """A purchase, sale, subscription, withdrawal, refund or loan to a cluster."""
+    """A dated trade of the holder: a purchase, sale, subscription, withdrawal, refund or loan."""
 
     at: datetime
     entry: LedgerEntry
@@ -104,7 +103,7 @@ class Trade:
 
 @dataclass(frozen=True, slots=True)
 class IncomeStatement:
-    """The statement of `holder` for the part of `year` until block `block`.
+    """A holder's income, payouts and trades in one year, as of block `block`.
 
     Attributes:
         wallets: The holder's address, and those of lost wallets that it has replaced.
@@ -148,7 +147,7 @@ class IncomeStatement:
 
     @property
     def rate_note(self) -> str:
-        """Names the source of the rates, and says how many are missing."""
+        """A note for the reader on the exchange rates' source, and on days without a rate."""
         if self.rates is None:
             return ""
         note = f"Each day at that day’s rate, rounded down. Source: {self.rates.source}."
@@ -171,7 +170,7 @@ class IncomeStatement:
 
 @dataclass(frozen=True, slots=True)
 class Year:
-    """A calendar year in a time zone. Raises OutOfRange for a year that no statement can have."""
+    """A calendar year in a time zone. Raises OutOfRange outside FIRST_YEAR to LAST_YEAR."""
 
     number: int
     zone: ZoneInfo

@@ -32,7 +32,7 @@ _EVENTS: Final = ("Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
 
 
 class LoanPayouts(EventReader):
-    """Reads the loans of a deployment with an Offering, until block `to`."""
+    """Reads what clusters' loans paid to a lender, up to block `to`."""
 
     def __init__(self, platform: Platform, to: int) -> None:
         super().__init__(platform.client)
@@ -42,7 +42,8 @@ class LoanPayouts(EventReader):
         self._to = to
 
     async def of(self, wallets: Collection[Address], year: Year) -> AsyncIterator[list[Payout]]:
-        """The year's payments of each loan in which a wallet has a part. Raises MissingEvents."""
+        """Yield the year's payments to these wallets, one list for each loan and wallet. Raises
+        MissingEvents."""
         for cluster_id in await self._offerings.offered(self._to):
             for facility in await self._facilities(cluster_id):
                 for wallet in sorted(wallets):
@@ -85,7 +86,7 @@ class LoanPayouts(EventReader):
 
 @dataclass(slots=True)
 class _LenderReplay:
-    """A loan and one lender's part of it, in 10⁻⁶ dollars."""
+    """Replays a loan's events to split one lender's claims into interest and principal."""
 
     lender: Address
     debt: DebtReplay

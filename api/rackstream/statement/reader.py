@@ -60,7 +60,8 @@ _PARALLEL: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class _HolderWallets:
-    """A holder's wallets in one share, each with the lost wallets that it has replaced."""
+    """The wallets whose income in one cluster is the holder's: their own and their loan wallets.
+    Each set includes lost wallets that were replaced."""
 
     own: set[Address]
     collateral: set[Address]
@@ -80,7 +81,7 @@ class StatementReader(EventReader):
         self._start = platform.block_of("ClusterRegistry")
 
     async def read(self, holder: Address, year: Year) -> IncomeStatement:
-        """The statement for the year, up to the newest block.
+        """Read a holder's statement for a year, as of the newest block.
 
         Raises:
             NotFound: The holder never had shares or loans here, or its wallet was lost and
@@ -211,7 +212,7 @@ class StatementReader(EventReader):
         events: Iterable[DecodedEvent],
         to: Block,
     ) -> None:
-        """Raise MissingEvents if the share contract itself reports another income."""
+        """Check the replayed income against the share contract's figures. Raises MissingEvents."""
         totals, family = dict.fromkeys(Source, 0), wallets.family
         for wallet in family:
             account = await share.account_state(wallet, block=to.number)
@@ -280,7 +281,8 @@ class StatementReader(EventReader):
 
 
 class _History:
-    """One share's income stream and the holder's part of it. Call `advance` before each event."""
+    """Replays a share's events to compute a holder's daily income. Call `advance` before
+    `apply`."""
 
     def __init__(self, share: Share, wallets: _HolderWallets, year: Year) -> None:
         self.share = share
@@ -342,14 +344,15 @@ class _History:
             )
 
     def _change(self, index: int, wallet: Address, units: int) -> None:
-        """Add `units` to the shares that earn for a wallet, if it is the holder's."""
+        """Change a wallet's earning shares by `units`. Wallets of other holders are ignored."""
         if source := self._sources.get(wallet):
             self._incomes[source].change(index, units)
 
     def _assign(
         self, index: int, owner: Address, taker: Address, payee: Address, units: int
     ) -> None:
-        """Let `units` of the shares that `owner` has pledged to `taker` earn for `payee`."""
+        """Record that `units` of `owner`'s shares, pledged to `taker`, now earn income for
+        `payee`."""
         _, before = self._assigned.pop((owner, taker), (payee, 0))
         if units:
             self._assigned[owner, taker] = payee, units
@@ -391,7 +394,7 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
 async def _loans_of(
     payments: ShareLoanPayments, share: Share, own: set[Address], events: Iterable[DecodedEvent]
 ) -> dict[Address, ShareLoanId]:
-    """Map loan wallets to their loans, for borrowers in `own`. Skip those that never got shares."""
+    """Find the loans that the wallets in `own` took against this share, keyed by loan wallet."""
     receivers = {event.fields["to"] for event in events if event.name == "Transfer"}
     loans = [ShareLoanId(share.cluster_id, borrower) for borrower in sorted(own)]
     by_wallet = {await payments.wallet_of(loan): loan for loan in loans}
@@ -409,7 +412,7 @@ def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEven
 
 
 def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
-    """Whether the event changes the stream, or the part of the holder's wallets (`family`)."""
+    """Whether an event affects the income of the wallets in `family`."""
     fields = event.fields
     if event.name == "Transfer":
         return not family.isdisjoint((fields["from"], fields["to"])) or NOBODY in (

@@ -29,9 +29,9 @@ def _is_forgiven(repaid: DecodedEvent) -> bool:
 
 
 class ShareLoanPayments(EventReader):
-    """Reads the payments of `year` until block `to`, on a deployment with ShareLoans.
+    """Reads one year's payments on loans against shares, up to block `to`.
 
-    Readings raise MissingEvents, Unavailable or ChainError.
+    Its methods raise MissingEvents, Unavailable or ChainError.
     """
 
     def __init__(self, platform: Platform, year: Year, to: int) -> None:
@@ -45,7 +45,7 @@ class ShareLoanPayments(EventReader):
         return await self._loans.wallet_of(loan, block=self._to)
 
     async def read_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
-        """The sales of a borrower's collateral, and the interest that the borrower paid."""
+        """Return two lists for a loan: the sales of its collateral, and the interest paid on it."""
         sales, interest = list[Payout](), list[Payout]()
         share, wallet = await self._share(loan.cluster_id), await self.wallet_of(loan)
         for event in await self._events_of(loan):
@@ -112,7 +112,8 @@ class ShareLoanPayments(EventReader):
     async def _row(
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
     ) -> list[Payout]:
-        """The row for a payment, unless it is zero or belongs to another year."""
+        """Return a list with the payment's row, or an empty list if it is zero or in another
+        year."""
         at = event.log.time or await self._block_time(event.log.block_number)
         if not amount_usd6 or not self._year.contains(at):
             return []

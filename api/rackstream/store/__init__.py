@@ -1,1 +1,1 @@
-"""The PostgreSQL database of a reporter or gateway: tables and queries."""
+"""The services' PostgreSQL databases: tables, migrations and queries."""

@@ -1,4 +1,4 @@
-"""Proposals, this reporter's signatures, and reports with a quorum."""
+"""Stores proposed reports, this reporter's signatures, and the reports that reached a quorum."""
 
 from __future__ import annotations
 
@@ -84,8 +84,10 @@ class AgreedReport:
 
 
 class AgreementStore:
-    """Stores a commitment to sign before the signature is requested, and a signature before anyone
-    else sees it. A restarted reporter therefore never signs conflicting reports.
+    """Records what a reporter has signed or is about to sign.
+
+    Each record is stored before the signature is made or shared, so a restarted reporter never
+    signs conflicting reports.
     """
 
     def __init__(self, database: Database) -> None:

@@ -39,10 +39,9 @@ class IndexedBlock:
 
 @dataclass(frozen=True, slots=True)
 class IndexedContract:
-    """A contract whose events are indexed, known from block `known_since` on.
+    """A contract whose events are indexed. The index learned of it in block `known_since`.
 
-    A new contract first catches up separately, from `next_block`. Once it has caught up,
-    `next_block` is None.
+    `next_block` is where its backfill of past events continues, or None once that is done.
     """
 
     address: Address
@@ -54,7 +53,7 @@ class IndexedContract:
 
 @dataclass(frozen=True, slots=True)
 class StoredEvent:
-    """An event as the node returned it. `topics` are up to four words."""
+    """A raw event log. `topics` holds up to four concatenated 32-byte topics."""
 
     block_number: int
     log_index: int
@@ -67,7 +66,7 @@ class StoredEvent:
 
 @dataclass(frozen=True, slots=True)
 class SplitTotals:
-    """The split of a cluster's income since its start, in 10⁻⁶ dollars."""
+    """The totals that a cluster's waterfall has paid to each party, in 10⁻⁶ dollars."""
 
     operator_usd6: int = 0
     lenders_usd6: int = 0
@@ -179,7 +178,7 @@ select (
 
 
 class ChainIndexStore:
-    """The only writer of the index."""
+    """Writes the event index, and reads the state that the indexer needs to continue."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -201,7 +200,7 @@ class ChainIndexStore:
         return [record_of(IndexedContract, row, address=to_address(row.address)) for row in rows]
 
     async def streams(self, clusters: Iterable[ClusterId]) -> dict[ClusterId, IncomeIndex]:
-        """The newest state of these shares' streams."""
+        """Return the current state of each cluster's income stream to its holders."""
         rows = await self._newest("income_streams", clusters)
         return {row.cluster_id: stream_of(row) for row in rows}
 
@@ -242,9 +241,8 @@ class ChainIndexStore:
         return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
-        """Return an account of the first owner whose address is at least `near`, or else of the
-        lowest owner. Return None if there are no accounts. A random `near` gives a random
-        account."""
+        """Pick an account for a spot check: one of the first owner at or above the address `near`,
+        wrapping around. Returns None if there are no accounts."""
         query = (
             "select cluster_id, owner, payee from income_accounts where until_block is null"
             " and owner = (select owner from income_accounts where until_block is null"
@@ -259,7 +257,7 @@ class ChainIndexStore:
     # -- writing ----------------------------------------------------------------------------------
 
     async def add_contracts(self, contracts: Iterable[IndexedContract]) -> None:
-        """Read the events of further contracts from now on."""
+        """Add contracts to the index. Those that it already has are ignored."""
         async with self.database.writing() as connection:
             for contract in contracts:
                 await connection.execute(
@@ -304,7 +302,8 @@ class ChainIndexStore:
                 )
 
     async def roll_back(self, until: int) -> None:
-        """Delete everything after block `until`, which is stored or before all stored ones."""
+        """Undo a reorganisation's blocks: delete everything after block `until`. That block must be
+        stored, or be older than all stored blocks."""
         at = {"until": until}
         async with self.database.writing() as connection:
             await connection.execute(text("delete from chain_blocks where number > :until"), at)

@@ -22,7 +22,7 @@ from rackstream.store.connection import WatchedConnection
 
 
 class CommitConnection:
-    """One connection, opened when it is first used and reopened after it was lost."""
+    """A dedicated database connection that commits single statements. It reconnects when needed."""
 
     def __init__(
         self,

@@ -74,7 +74,7 @@ class Timeouts:
 
 
 class WatchedConnection(psycopg.AsyncConnection):
-    """A connection that raises OperationalError when it has gone silent."""
+    """A PostgreSQL connection that raises OperationalError if the server stops responding."""
 
     timeouts: Timeouts
     _options: Mapping[str, Any]
@@ -132,7 +132,7 @@ class WatchedConnection(psycopg.AsyncConnection):
         await self.execute(_CONFIGURE, (list(settings), list(map(str, settings.values()))))
 
     async def expire_when_idle(self) -> None:
-        """Let the server end this session when it is silent, even outside a transaction."""
+        """Make the server end this session if it stays idle, even outside a transaction."""
         await self.configure(idle_session_timeout=round(self.timeouts.session_seconds * 1000))
 
     @property
@@ -151,7 +151,7 @@ class WatchedConnection(psycopg.AsyncConnection):
         return not arrivals.poll(0)
 
     async def wait(self, gen: PQGen[_T], *args: Any, **kwargs: Any) -> _T:
-        """psycopg calls this for each exchange with the server."""
+        """Wrap each of psycopg's exchanges with the server in a watch for a stalled connection."""
         self._active_at = time.monotonic()
         try:
             return await super().wait(self._noting_activity(gen), *args, **kwargs)

@@ -1,4 +1,4 @@
-"""Lists and sums of a customer's receipts."""
+"""Queries a customer's receipts and daily spending."""
 
 from __future__ import annotations
 
@@ -77,14 +77,14 @@ _READ: Final = text(
 
 @dataclass(frozen=True, slots=True)
 class ListedReceipt:
-    """A receipt, and the id of the published batch that it is in; None if there is none yet."""
+    """A receipt and the id of its on-chain batch, which is None until it is collected."""
 
     stored: StoredReceipt
     batch_id: str | None
 
 
 class CustomerReceipts:
-    """The receipts of one gateway, by customer."""
+    """Lists a customer's receipts from the gateway's database."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -125,11 +125,11 @@ class CustomerReceipts:
 
 
 class DailySpending:
-    """The sums of one gateway's receipts by day and model.
+    """Maintains each customer's spending totals by day and model.
 
-    Receipts are added to the sums in the background, so that no request waits. One process
-    writes all receipts of a key, in the order of their positions. So the sums contain exactly the
-    key's receipts up to its highest `last_position`, and a query adds the later ones.
+    Receipts are added to the totals in the background, so that no request waits. One process writes
+    all receipts of a key, in the order of their positions. So the totals cover exactly the key's
+    receipts up to its highest `last_position`, and a query adds the later ones.
     """
 
     def __init__(self, database: Database) -> None:

@@ -93,9 +93,8 @@ class DatabaseIdentity:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
-    """A database's newest migration and its owner (each None until it has one), and the holder of
-    its lock. `obstacle` is the reason why a service cannot use it, if there is one.
-    """
+    """The result of inspecting a database: its migration, its owner and its lock's holder, each
+    None if absent. `obstacle` is the error that would stop a service from using it."""
 
     revision: str | None
     identity: DatabaseIdentity | None
@@ -144,7 +143,7 @@ class Database:
 
     @asynccontextmanager
     async def reading(self) -> AsyncIterator[AsyncConnection]:
-        """A connection for queries. Each sees what was committed before it began."""
+        """Open a read connection. Each query sees the data committed before that query began."""
         with translated_errors():
             async with self._autocommitting.connect() as connection:
                 yield connection
@@ -223,9 +222,9 @@ class Database:
             raise failure
 
     async def inspect(self) -> DatabaseState:
-        """The database's state; changes nothing.
+        """Read the database's migration, owner and lock without changing anything.
 
-        Raises StoreUnavailable, and DatabaseDenied if the role may not read it.
+        Raises StoreUnavailable, or DatabaseDenied if the role may not read it.
         """
         obstacle: RackstreamError | None = None
         async with self.reading() as connection:
@@ -310,7 +309,7 @@ class Database:
 
 
 def migrate(url: str) -> None:
-    """`Database.migrate`, for callers without an event loop."""
+    """Migrate the database at `url` to this release, from synchronous code."""
     database = Database(url)
     # With a factory, the runner leaves the thread's current event loop alone.
     with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:

@@ -47,8 +47,8 @@ _COMMITS_CLASS: Final = 4
 
 _HEARTBEATS_PER_TIMEOUT: Final = 20
 
-# A holder that has missed this many heartbeats may be gone. The server also needs a moment to
-# notice a killed process, so a newcomer tries at least this often.
+# A holder that has missed this many heartbeats may be dead. A new process retries for at least this
+# long, because the server needs a moment to notice a killed process.
 _MISSED_HEARTBEATS: Final = 3
 
 # On a busy pooler, other clients can make a single check miss that sessions are shared.
@@ -169,9 +169,11 @@ class DatabaseLock:
             await asyncio.sleep(self._heartbeat_seconds)
 
     async def admit(self, writer: WatchedConnection) -> None:
-        """Allow writes until the transaction ends; in autocommit mode, until the session ends.
+        """Check that this process still holds the lock, and register `writer` as one of its
+        writers.
 
-        Raises StoreUnavailable if this process has held the lock and no longer does.
+        The registration lasts for the transaction, or in autocommit mode for the session. Raises
+        StoreUnavailable if the lock was lost.
         """
         if not self._is_required:
             return
@@ -248,9 +250,9 @@ class DatabaseLock:
 
 
 class SharedLock(DatabaseLock):
-    """The right to write alongside other shared holders. It excludes the exclusive lock.
+    """A database lock that all processes of one gateway hold together. It excludes `DatabaseLock`.
 
-    `keep` raises Conflict if the others have evicted this process while it was without the lock.
+    `keep` raises Conflict if the other processes evicted this one while it had lost the lock.
     """
 
     _TRY_LOCK = "select pg_try_advisory_lock_shared(%s)"
@@ -273,8 +275,11 @@ class SharedLock(DatabaseLock):
 
 
 async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
-    """Return False if the process holds its `SharedLock`. Otherwise stop its writes and return
-    True. The process cannot reacquire the lock until `transaction` ends."""
+    """Cut off a process that no longer holds its `SharedLock`, by ending its writes.
+
+    Returns False if it still holds the lock. Otherwise it cannot get the lock back until
+    `transaction` ends.
+    """
     query = "select pg_try_advisory_xact_lock(%s, %s)"
     if not await transaction.scalar(query, _PRESENCE_CLASS, process_id):
         return False

@@ -1,4 +1,4 @@
-"""psycopg's own connections, for statements that move many rows: COPY, and results in binary."""
+"""Direct access to psycopg, bypassing SQLAlchemy, for COPY and for large binary results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from rackstream.store.connection import WatchedConnection
 async def driver(
     pooled: AbstractAsyncContextManager[AsyncConnection],
 ) -> AsyncIterator[WatchedConnection]:
-    """The connection behind `Database.reading()` or `Database.writing()`."""
+    """Unwrap `Database.reading()` or `Database.writing()` into its psycopg connection."""
     async with pooled as connection:
         raw = await connection.get_raw_connection()
         yield cast("WatchedConnection", raw.driver_connection)

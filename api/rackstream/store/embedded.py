@@ -91,11 +91,9 @@ class EmbeddedPostgres:
         return pid
 
     def url(self, database: str, template: str = "template1") -> str:
-        """The SQLAlchemy address of `database`, which is created as a copy of `template` if it does
-        not exist.
+        """Return the SQLAlchemy URL of `database`, creating it from `template` if it is missing.
 
-        A name consists of a lower-case letter and up to 62 lower-case letters, digits or
-        underscores.
+        A name is a lower-case letter and up to 62 lower-case letters, digits or underscores.
         """
         for name in (database, template):
             if not _DATABASE_NAME.fullmatch(name):
@@ -113,7 +111,7 @@ class EmbeddedPostgres:
         return str(server.get_uri(database, driver="psycopg"))
 
     def program(self, name: str) -> Path:
-        """One of the server's programs, such as pg_dump."""
+        """Return the path of a PostgreSQL program, such as pg_dump, that matches this server."""
         return Path(self._running().bin_path, name)
 
     def stop_flushing(self) -> None:

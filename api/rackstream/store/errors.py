@@ -23,9 +23,8 @@ class DatabaseDenied(ConfigurationError):
 
 
 class DatabasePooled(ConfigurationError):
-    """The database is behind a pooler, such as PgBouncer, that changes sessions between
-    transactions. This breaks the lock that keeps a second process out, which belongs to a
-    session."""
+    """The database is behind a connection pooler in transaction mode, such as PgBouncer. The
+    services cannot use it, because their lock needs a stable session."""
 
     code = "database-pooled"
 

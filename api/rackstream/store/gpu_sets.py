@@ -1,4 +1,4 @@
-"""GPU manifests whose Merkle root is on chain."""
+"""Stores the clusters' GPU manifests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from rackstream.types import ClusterId, Digest
 
 
 class GpuSetStore:
-    """Manifests by their root on chain. A stored manifest never changes."""
+    """Stores GPU manifests by cluster and Merkle root. A stored manifest never changes."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

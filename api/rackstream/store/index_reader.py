@@ -142,10 +142,10 @@ select owner, balance from (
 
 @dataclass(frozen=True, slots=True)
 class IndexedAccount:
-    """The state of an account and of its share's stream at a Unix second.
+    """A holder's income account and its cluster's income stream, at one point in time.
 
-    `place` is the index of that second in the request. `is_own` is false for income that another
-    owner has assigned.
+    `place` is that time's index in the query. `is_own` is false for income that another owner has
+    assigned to the holder.
     """
 
     place: int
@@ -157,14 +157,14 @@ class IndexedAccount:
 
 
 class IndexSnapshot:
-    """One state of the index; all queries see the same one."""
+    """Queries the event index in one consistent database snapshot."""
 
     def __init__(self, connection: WatchedConnection) -> None:
         self._rows = partial(_rows, connection)
         self._families: dict[Address, tuple[list[int], list[bytes]]] = {}
 
     async def position(self) -> Position | None:
-        """The index's position; None before the first block."""
+        """Return the last indexed block and whether all contracts have reached it, or None."""
         return _position_in(await self._rows(_POSITION))
 
     async def blocks_before(self, seconds: Sequence[int]) -> list[int]:
@@ -236,7 +236,8 @@ class IndexSnapshot:
     async def final_hours(
         self, cluster_id: ClusterId, block: int, limit: int
     ) -> list[tuple[bytes, bytes]]:
-        """Topics and data of a cluster's events `FiguresFinal` until a block, newest first."""
+        """Return the topics and data of a cluster's `FiguresFinal` events up to `block`, newest
+        first."""
         rows = await self._rows(
             f"select topics, data from chain_events where {IS_FINAL_HOUR}"  # noqa: S608
             " and cluster_id = %(cluster_id)s and block_number <= %(block_number)s"
@@ -248,8 +249,11 @@ class IndexSnapshot:
     async def latest_events(
         self, cluster_id: ClusterId, topics: Sequence[bytes], block: int, among: int
     ) -> list[tuple[int, bytes, bytes, bytes]]:
-        """Find a cluster's events whose first topic is in `topics`, newest first. Return each one's
-        time, transaction, topics and data. Searches only the blocks of the last `among` events."""
+        """Return a cluster's recent events with one of these first `topics`, newest first.
+
+        Each is a tuple of time, transaction, topics and data. Only the blocks of the cluster's last
+        `among` events are searched.
+        """
         rows = await self._rows(
             "select mined_at, tx_hash, topics, data from chain_events"
             " join chain_blocks on number = block_number"
@@ -265,9 +269,8 @@ class IndexSnapshot:
     async def payments(
         self, account: Address, before: EventPlace | None, limit: int, sales: bool
     ) -> list[tuple[StoredPayment, int, Digest]]:
-        """Payments to an account, newest first, with their time and transaction. Includes those to
-        lost wallets that it has replaced.
-        """
+        """List an account's payments with their time and transaction, newest first. Payments to
+        lost wallets that the account has replaced are included."""
         block, log_index = before or _NEWEST_PLACE
         me = address_bytes(account)
         lost = [pair for pair in zip(*await self._family(account), strict=True) if pair[1] != me]
@@ -294,13 +297,13 @@ class IndexReader:
 
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[IndexSnapshot]:
-        """The index as it is now. Raises StoreUnavailable."""
+        """Open a consistent snapshot of the index. Raises StoreUnavailable."""
         async with driver(self._database.snapshot()) as connection:
             yield IndexSnapshot(connection)
 
     async def clusters_of(self, account: Address) -> tuple[Position | None, list[ClusterId]]:
-        """Return the index's position, and the clusters whose shares an address ever held. Uses one
-        round trip, because the rest of a portfolio query waits. Raises StoreUnavailable."""
+        """Return the index's position, and the clusters in which an account has ever held shares.
+        Raises StoreUnavailable."""
         async with driver(self._database.reading()) as connection:
             rows = await _rows(connection, _CLUSTERS_OF, account=address_bytes(account))
         return _position_in(rows), rows[0].clusters if rows else []

@@ -24,9 +24,8 @@ from rackstream.types import Address, ClusterId, Digest, Signature
 
 @dataclass(frozen=True, slots=True)
 class StoredChannel:
-    """The channel of one key of a payer, in 10⁻⁶ dollars. `signature` is the largest voucher's, or
-    None if the gateway has the key (an API key) and signs itself.
-    """
+    """A payment channel's stored totals, in 10⁻⁶ dollars. `signature` is the highest voucher's, or
+    None if there is no voucher yet."""
 
     payer: Address
     key: Address
@@ -37,9 +36,8 @@ class StoredChannel:
 
 @dataclass(frozen=True, slots=True)
 class StoredReceipt:
-    """A receipt with its Merkle leaf and the gateway's signature. The charge of an open receipt may
-    still increase. `is_cut_off`: the response broke off before its end; None if that is not known.
-    """
+    """A receipt with its Merkle leaf and the gateway's signature. An open receipt's charge may
+    still change. `is_cut_off` says whether the answer ended early; None if unknown."""
 
     id: bytes
     payer: Address
@@ -57,10 +55,10 @@ class StoredReceipt:
 
 @dataclass(frozen=True, slots=True)
 class JournalEntry:
-    """A journal entry, written before the corresponding part of a response is sent.
+    """One update of a request's charge. It is written before the output that it pays for is sent.
 
-    A receipt is added to the charges of its work when it is closed. A receipt with the key NOBODY
-    has its own payment and changes neither channels nor charges.
+    Closing a receipt adds its charge to the channel's total for that cluster and model. Receipts
+    with the key NOBODY are paid by x402, and change no channel.
 
     Attributes:
         promised_usd6, signature: The channel's largest voucher.
@@ -165,7 +163,8 @@ class JournalStore:
         return None if row is None else _channel(row)
 
     async def record_collected(self, payer: Address, key: Address, collected_usd6: int) -> None:
-        """Record what was collected from a channel before it was in this database."""
+        """Raise a channel's spent amount to what the chain shows as collected, after a data
+        loss."""
         await self._database.write(
             text(
                 "insert into channels (payer, key, promised_usd6, spent_usd6)"

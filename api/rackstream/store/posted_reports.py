@@ -1,4 +1,4 @@
-"""A copy of the reports on chain."""
+"""Caches the oracle's on-chain reports in a reporter's database."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ class PostedReport:
 
 @dataclass(frozen=True, slots=True)
 class CountedEpoch:
-    """A cluster's figures for an epoch, from the report with `root`. They count once `is_final` is
-    set. `is_held` means that a dispute keeps them from becoming final."""
+    """The figures that the contract accepted for a cluster's epoch, from the report with `root`.
+    `is_held` means that a dispute keeps them from becoming final."""
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -50,7 +50,7 @@ class CountedEpoch:
 
 @dataclass(frozen=True, slots=True)
 class WaitingFigures:
-    """A cluster's figures that are not final yet.
+    """A summary of a cluster's reported epochs that are not final yet.
 
     Attributes:
         epoch: The oldest such epoch.
@@ -122,7 +122,7 @@ _WITHOUT_PROPOSAL = (
 
 
 class ReportStore:
-    """A copy of the chain's reports, updated by whole ranges of blocks."""
+    """Stores the reports that were posted on chain, and the last block that was read."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

@@ -28,7 +28,7 @@ def find_programs(
     """The folder of the newest installed PostgreSQL server; None if there is none.
 
     Args:
-        major: The release that created the data: no other can read them.
+        major: The major version to find instead, because existing data needs it.
         user: The system user that will run them; by default, this process's.
         root: Where the packages' folders are looked for.
     """

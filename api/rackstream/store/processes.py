@@ -1,4 +1,4 @@
-"""The processes that share a gateway's database, and the partitions of payers that they own."""
+"""Records a gateway's processes, and which partitions of payers each one owns."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ def partition_of(payer: Address) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A registered process. `is_present` means that it holds its lock. `report` is the status that
-    it publishes for the other processes."""
+    """One process of a gateway. `is_present` means that it holds its database lock. `report` is the
+    status that it shares with the other processes."""
 
     id: int
     url: str
@@ -42,8 +42,9 @@ class Process:
 
 
 class ProcessStore:
-    """A partition has at most one owner. It becomes free when its owner releases it, or when the
-    owner is evicted and can no longer write.
+    """Registers a gateway's processes, and assigns each partition to at most one of them.
+
+    A partition becomes free when its owner releases it or is evicted.
     """
 
     def __init__(self, database: Database) -> None:
@@ -75,7 +76,7 @@ class ProcessStore:
         ]
 
     async def claim(self, numbers: Collection[int]) -> None:
-        """Become the owner of those partitions that are still free."""
+        """Take ownership of the given partitions, skipping any that another process owns."""
         rows = [{"number": number, "process_id": self.own_id} for number in sorted(numbers)]
         await self._database.write(insert(partitions).values(rows).on_conflict_do_nothing())
 
@@ -101,7 +102,7 @@ class ProcessStore:
 
     @asynccontextmanager
     async def sending(self) -> AsyncIterator[None]:
-        """Lock the account's next nonce against the other processes during the `with` block.
+        """Hold a lock that lets only one process at a time use the account's next nonce.
 
         If the node is so slow that the database ends the lock, two processes may use the same
         nonce. The sender then repeats the call whose transaction was displaced.

@@ -18,9 +18,7 @@ from rackstream.store.database import Database
 from rackstream.types import UINT64_MAX, Address, Digest
 
 LEAVES_AT_ONCE: Final = 20_000
-"""The number of leaves per query. Between the queries no connection is in use, however slowly the
-client reads.
-"""
+"""The number of leaves per query. Paging frees the connection while a slow client reads."""
 
 _LAST: Final = UINT64_MAX // 2
 """The largest bigint."""

@@ -1,4 +1,4 @@
-"""Reports that other reporters signed, as evidence of equivocation."""
+"""Stores the reports that other reporters signed, as evidence if they sign conflicting ones."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _ADD = insert(claims).on_conflict_do_nothing().returning(claims.c.round)
 
 
 class SignedReportStore:
-    """Signed reports by signer. They are never deleted."""
+    """Stores other reporters' signed reports. They are never deleted."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -74,7 +74,8 @@ class SignedReportStore:
         return [_signed(row) for row in rows]
 
     async def repeated(self, limit: int) -> list[tuple[Address, list[SignedReport]]]:
-        """The reports of each signer and round with more than one report, newest round first."""
+        """Find reporters that signed several reports in one round. Return each with those reports,
+        newest round first."""
         several = (
             select(*_ROUND)
             .group_by(*_ROUND)

@@ -61,7 +61,8 @@ class StoredTransaction:
 
 @dataclass(frozen=True, slots=True)
 class GasUse:
-    """The gas of several transactions together. `example` is one of them, as it was sent."""
+    """The total gas of a group of similar transactions. `example` is the raw bytes of one of
+    them."""
 
     transactions: int
     gas: int
@@ -80,7 +81,7 @@ _UPDATE: Final = update(transactions).where(transactions.c.hash == bindparam("tx
 
 
 class TransactionStore:
-    """Signed transactions. They are never deleted, because a sent one can be mined at any time."""
+    """Stores signed transactions. None is ever deleted, because it could still be mined."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

@@ -1,4 +1,4 @@
-"""Collections: batches of vouchers that are sent to the chain, and the collected amounts."""
+"""Stores a gateway's collections, which are the batches of vouchers that it cashes on chain."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from rackstream.store.tables.gateway import channels, charges, collected, collec
 from rackstream.types import Address, ClusterId, Digest, Signature
 
 Place = tuple[Address, Address, Work]
-"""A payer, its key, and the work that was charged."""
+"""The key under which charges are summed: payer, session key, and cluster with model."""
 
 _OPEN = select(collections).where(collections.c.collected_usd6.is_(None))
 
@@ -40,9 +40,8 @@ _WRITE_OFF = text(
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """The uncollected charges of a channel for one work, in 10⁻⁶ dollars, with the channel's
-    largest voucher and total charges.
-    """
+    """A channel's uncollected charges for one cluster and model, in 10⁻⁶ dollars. The last three
+    fields describe the whole channel: its highest voucher and total spending."""
 
     payer: Address
     key: Address
@@ -55,7 +54,7 @@ class Due:
 
 @dataclass(frozen=True, slots=True)
 class Leaf:
-    """A receipt behind an uncollected charge."""
+    """An uncollected receipt, whose hash becomes a Merkle leaf of the next collection."""
 
     id: bytes
     payer: Address
@@ -66,9 +65,8 @@ class Leaf:
 
 @dataclass(frozen=True, slots=True)
 class Collection:
-    """A batch of vouchers. `calldata` calls `collect`; `content` is the same as JSON.
-    `collected_usd6` is None until the transaction has enough confirmations.
-    """
+    """A batch of vouchers to collect on chain. `calldata` calls `collect`, and `content` lists the
+    vouchers as JSON. `collected_usd6` is None until the transaction is confirmed."""
 
     id: int
     root: Digest
@@ -87,7 +85,7 @@ class Collection:
 
 
 class CollectionStore:
-    """The collections of one gateway. At most one is open at a time."""
+    """Stores a gateway's batches of vouchers. At most one batch is in progress at a time."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -146,7 +144,7 @@ class CollectionStore:
         return record_of(Collection, row)
 
     async def open(self) -> Collection | None:
-        """The open collection; None if there is none."""
+        """Return the collection in progress, or None."""
         rows = await self._database.rows(_OPEN)
         return record_of(Collection, rows[0]) if rows else None
 
@@ -182,8 +180,11 @@ class CollectionStore:
             await _add_collected(connection, amounts)
 
     async def write_off(self, dues: Sequence[Due], usd6: int, at_ms: int) -> None:
-        """Record that `usd6` of a channel's dues was collected by a batch that the database has
-        lost, for example in a restore. The receipts for that amount go into no further batch."""
+        """Mark `usd6` of a channel's charges as already collected.
+
+        This repairs a database that has lost a mined batch, for example in a restore from backup.
+        The matching receipts go into no further batch.
+        """
         amounts, left = {}, usd6
         for due in dues:
             amounts[due.payer, due.key, due.work] = amount = min(due.due_usd6, left)

@@ -77,10 +77,10 @@ class BatchState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class AcceptedPayment:
-    """An accepted payment. `cluster_id` is None if it is not for a cluster of this gateway.
+    """An x402 payment that the gateway has accepted, and its progress towards settlement.
 
-    `model_id` is set when the settlement is scheduled. `from_block` is a block at which the
-    authorisation was still unused.
+    `cluster_id` is None if it pays another payee. `model_id` is set when the settlement is
+    scheduled. `from_block` is a block at which the authorisation was still unused.
     """
 
     payment: ExactPayment
@@ -103,16 +103,15 @@ class AcceptedPayment:
 
     @property
     def work(self) -> Work:
-        """The work that is paid for. Defined only for a cluster of this gateway."""
+        """The cluster and model that the payment is for. `cluster_id` must be set."""
         assert self.cluster_id is not None
         return Work(self.cluster_id, self.model_id)
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Payments that are settled in one call of `target`. `root` is the Merkle root of the receipts
-    that state the usage, once it is known; `leaves` are their hashes in ascending order.
-    """
+    """A batch of x402 payments that one call to the contract `target` settles. `root` is the Merkle
+    root of their receipts, once the usage is known; `leaves` are the sorted hashes."""
 
     id: int
     kind: SettlementKind
@@ -127,7 +126,7 @@ class Batch:
 
     @property
     def work(self) -> Work:
-        """The work that is paid for. Defined only for a cluster of this gateway."""
+        """The cluster and model that the batch pays. `cluster_id` must be set."""
         assert self.cluster_id is not None
         return Work(self.cluster_id, self.model_id)
 
@@ -256,9 +255,8 @@ class ExactPaymentStore:
         *,
         model_id: Digest = NO_MODEL,
     ) -> None:
-        """Schedule the settlement of an accepted payment, unless it is already paid. No effect if
-        it was scheduled before.
-        """
+        """Record how an accepted payment is to be settled, and mark it as due if it is unpaid. Only
+        the first call has an effect."""
         values = {
             "kind": kind,
             "model_id": model_id,
@@ -317,9 +315,7 @@ class ExactPaymentStore:
         formed_at_ms: int,
         leaves: Collection[Digest] = (),
     ) -> None:
-        """Create a batch of due payments, in this order. `leaves`: the receipts' hashes under
-        `root`.
-        """
+        """Store a new batch of these payments, in order. `leaves` are their receipts' hashes."""
         first = payments[0]
         async with self._database.writing() as connection:
             batch_id = await connection.scalar(
@@ -346,7 +342,7 @@ class ExactPaymentStore:
         return await self._batches(_OPEN_BATCHES)
 
     async def used_batches(self) -> list[Batch]:
-        """The batches that were settled ahead and whose usage is now completely known."""
+        """List the prepaid batches whose usage is now fully known and can be reported on chain."""
         return await self._batches(_USED_BATCHES)
 
     async def payments_in(self, batch_id: int) -> list[AcceptedPayment]:

@@ -34,7 +34,7 @@ _IS_OWED: Final = and_(
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """The unused part of a payment, in 10⁻⁶ dollars, and its receipt.
+    """A refund that the gateway owes: the unused part of an x402 payment, in 10⁻⁶ dollars.
 
     The payment was accepted at `from_block`, so no refund can be in an earlier block.
     """
@@ -48,9 +48,8 @@ class Debt:
 
 @dataclass(frozen=True, slots=True)
 class Refund:
-    """A refund, paid by a transaction with `calldata`. `tx_hash` is set once it has enough
-    confirmations. It was not paid before `from_block`.
-    """
+    """A signed refund to a payer. `tx_hash` is set once its transaction is confirmed. The search
+    for that transaction starts at `from_block`."""
 
     id: int
     payer: Address
@@ -86,7 +85,7 @@ class RefundStore:
         return record_of(Debt, row, payer=to_address(row.payer), amount_usd6=unused_usd6)
 
     async def owed_usd6(self) -> int:
-        """The total of debts and of refunds without enough confirmations."""
+        """Return the total that the gateway has yet to refund, including unconfirmed refunds."""
         async with self._database.reading() as connection:
             waiting = await connection.scalar(
                 select(coalesce(func.sum(_UNUSED), 0)).where(_IS_OWED)

@@ -1,1 +1,1 @@
-"""Reads the tables that users hand in, as spreadsheets and other programs save them."""
+"""Reads users' tables from CSV, Excel and JSON Lines files."""

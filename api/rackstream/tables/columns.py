@@ -1,4 +1,4 @@
-"""The columns that a reader wants, and how they are recognised in a header."""
+"""Describes the columns that a reader needs, and finds them in a table's header."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _POSITION: Final = re.compile(r"#([1-9]\d{0,4})(?: ?[(\[].*)?")
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column that a reader wants.
+    """A column to read from a table, and how to recognise it in the header.
 
     Attributes:
         key: The column's name in a layout.
@@ -65,7 +65,7 @@ class Place:
 
     @property
     def label(self) -> str:
-        """The text that states the column's unit or time zone."""
+        """The header text in which to look for the column's unit or time zone."""
         if self.is_unit_given:
             return self.unit
         return self.name if self.unit in self.name else f"{self.name} {self.unit}"
@@ -78,14 +78,14 @@ class Place:
         return name_and_unit(self.name)[0] in {name_and_unit(name)[0] for name in names}
 
     def setting(self, key: str, unit: str) -> str:
-        """The layout's setting that gives this column another unit."""
+        """Return the layout setting that declares this column's unit, such as `time=#1 (ms)`."""
         return f"{key}=#{self.index + 1} ({unit})"
 
 
 def with_layout(columns: Sequence[Column], layout: Layout) -> list[Column]:
-    """The columns with the user's names, followed by those that the layout filters by.
+    """Apply the user's layout to `columns`, and append the columns that it filters by.
 
-    The name "-" matches no column. Raises TableRefused for a key that the reader does not have.
+    Naming a column "-" disables it. Raises TableRefused if the layout has an unknown key.
     """
     keys = [column.key for column in columns]
     for key in layout.columns:
@@ -104,7 +104,7 @@ def with_layout(columns: Sequence[Column], layout: Layout) -> list[Column]:
 
 
 class HeaderCells:
-    """The cells of a row that may be the header."""
+    """Finds columns by name, pattern or position in one candidate header row."""
 
     def __init__(self, cells: Sequence[str]) -> None:
         self._names = [cell.strip().lstrip("\ufeff") for cell in cells]
@@ -115,7 +115,7 @@ class HeaderCells:
             self._by_name.setdefault(name_and_unit(name)[0], []).append(index)
 
     def find(self, column: Column) -> tuple[Place, ...]:
-        """The places that match the column."""
+        """Return every position in the row that matches `column`."""
         if column.given is not None:
             return self._given(column, column.given)
         if column.pattern is not None:

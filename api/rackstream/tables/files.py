@@ -43,7 +43,7 @@ _OTHER_FORMATS: Final = {
 
 
 def table_lines(path: Path, columns: Sequence[Column], layout: Layout = NO_LAYOUT) -> Iterator[str]:
-    """The lines of a file's only table. See `open_tables`."""
+    """Yield a file's table as CSV lines. Raises TableRefused if several sheets have `columns`."""
     with open_tables(path, columns, layout) as tables:
         if len(tables) > 1:
             first, second, *_ = tables
@@ -83,7 +83,7 @@ def open_tables(
 
 
 def _only_csv(file: BufferedReader) -> BufferedReader | None:
-    """The content of a zip archive that has one CSV file and nothing else."""
+    """Open the CSV file inside a zip archive. Returns None unless it is the only member."""
     # Leave damage, passwords and unknown compression to the workbook reader to report.
     with suppress(zipfile.BadZipFile, RuntimeError, ValueError):
         archive = zipfile.ZipFile(file)

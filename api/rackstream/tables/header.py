@@ -25,7 +25,7 @@ _DATA: Final = re.compile(r"\W{0,3}\d")
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The row that names the columns.
+    """A table's header row, and the positions of the requested columns in it.
 
     Attributes:
         separator: The character between cells.
@@ -70,7 +70,7 @@ class Header:
 
     @property
     def required(self) -> list[Place]:
-        """The places of the required columns that were found once."""
+        """The positions of the required columns, omitting any that are missing or ambiguous."""
         return [
             places[0]
             for column, places in self.places.items()
@@ -83,7 +83,7 @@ class Header:
         return len(indexes) == sum(column.is_required for column in self.places)
 
     def require_complete(self, layout: Layout) -> None:
-        """Raise TableRefused that names the missing column, or the one that occurs twice."""
+        """Raise TableRefused if a required column is missing or occurs twice."""
         if not self.names:
             raise TableRefused("the file is empty", row=1)
         for column, places in self.places.items():
@@ -133,7 +133,7 @@ class Header:
     def _above_data(
         cls, lines: Sequence[str], columns: Sequence[Column], required: Sequence[Column]
     ) -> Header:
-        """Return the row above the first data as the header. Used for columns given by number."""
+        """Find the header when columns are given by number: it is the row above the first data."""
         # Try commas last, because they also occur within numbers.
         for separator in reversed(SEPARATORS):
             above: list[str] = []
@@ -164,7 +164,7 @@ class Header:
 
 
 def shown(text: str, length: int = _SHOWN_CHARS) -> str:
-    """A text for an error message, shortened to 60 characters."""
+    """Quote a text for an error message, and shorten it to `length` characters."""
     return repr(text if len(text) <= length else f"{text[: length - 3]}...")
 
 
@@ -173,7 +173,7 @@ def bad_cell(column: str, text: str, row: int, rule: str, limit: object = None) 
 
 
 def _rows(lines: Sequence[str], separator: str) -> Iterator[tuple[int, list[str]]]:
-    """The rows that are not empty, as far as they are valid CSV."""
+    """Yield each non-empty row with its number, skipping lines that are not valid CSV."""
     reader = csv.reader(lines, delimiter=separator, strict=True, skipinitialspace=True)
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Reads a log with one JSON object in each line as a table."""
+"""Reads a JSON Lines file as a table."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ def json_names(start: Sequence[str]) -> list[str]:
 def json_rows(
     lines: Iterable[str], names: Sequence[str], decimal_mark: str
 ) -> Iterator[tuple[int, list[str]]]:
-    """The row number and the cells of each line. Raises TableRefused."""
+    """Yield each JSON line's row number and its values for the keys `names`. Raises
+    TableRefused."""
     for row, cells in _objects(lines, decimal_mark):
         yield row, [cells.get(name, "") for name in names]
 

@@ -1,4 +1,4 @@
-"""A user's description of an ambiguous table, such as `time=created,dates=day-first`."""
+"""Parses `--layout`, which says how to read a table, as in `time=created,dates=day-first`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _NEXT_SETTING: Final = re.compile(r",(?=\s*\w+\s*=)")
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The settings of one table. docs/files.md describes them.
+    """The user's instructions for reading a table (`--layout`). docs/files.md describes them.
 
     Attributes:
         option: Where the user gives the layout, for error messages.

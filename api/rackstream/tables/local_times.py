@@ -1,4 +1,4 @@
-"""Converts local times. Clock changes skip one hour a year and repeat another."""
+"""Converts local times to Unix times, including the hours that clock changes skip or repeat."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ DAY_SECONDS: Final = 86_400
 
 @dataclass(frozen=True, slots=True)
 class ClockTime:
-    """A time as a row gives it.
+    """A wall-clock time from a table's row, before a time zone is applied.
 
     Attributes:
         seconds: The wall-clock time, in seconds since 1970 on that clock.
@@ -31,7 +31,7 @@ class ClockTime:
 
 
 def on_clock(seconds: int, zone: tzinfo, *, is_repeat: bool = False) -> datetime:
-    """The moment at which the zone's clocks show `seconds`."""
+    """Return the datetime in `zone` for a wall-clock time, given as seconds since 1970."""
     return datetime.fromtimestamp(seconds, UTC).replace(tzinfo=zone, fold=is_repeat)
 
 
@@ -41,7 +41,7 @@ def occurs_twice(seconds: int, zone: tzinfo) -> bool:
 
 
 def unix_seconds(times: Sequence[ClockTime], name: str, zone: tzinfo | None) -> list[int]:
-    """The Unix second of each time in the column `name`.
+    """Convert the wall-clock times of the column `name` to Unix seconds.
 
     When clocks go back and a row does not say which of two equal times it means, the order of the
     rows decides.

@@ -51,7 +51,7 @@ _SWAP: Final = str.maketrans(",.", ".,")
 
 
 def plain_text(text: str) -> str:
-    """The text stripped, and with plain characters for no-break spaces and wide digits."""
+    """Strip a text, and replace no-break spaces and full-width characters with ASCII."""
     return text.translate(_PLAIN_CHARACTERS).strip()
 
 
@@ -173,7 +173,7 @@ def parse_amounts(
 
 
 def _shortened(number: Decimal, is_rounded_to_nearest: bool) -> str:
-    """Format a number without the noise of a float: programs write 61.2 as 61.199999999999996."""
+    """Remove floating-point noise, as in 61.199999999999996, or round to six decimals if asked."""
     nearest = number.quantize(_MILLIONTH)
     is_noise = abs(nearest - number) <= min(number * _FLOAT_ERROR, _MILLIONTH / 100)
     return f"{nearest if is_rounded_to_nearest or is_noise else number:f}"
@@ -202,7 +202,7 @@ def _mark_of(
 
 
 def _with_point(text: str, mark: str | None) -> str:
-    """Normalise a number: a decimal point, and no unambiguous thousands separators."""
+    """Rewrite a number with a decimal point, and drop thousands separators that are unambiguous."""
     swapped = text.translate(_SWAP) if mark == "," else text
     found = _GROUPED.fullmatch(swapped)
     if found and (mark is not None or found[1] != ","):

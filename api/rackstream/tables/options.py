@@ -14,7 +14,7 @@ _Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
 def layout_option(example: str, name: str = "--layout") -> Callable[[_Command], _Command]:
-    """An option that passes a `Layout`. It may be repeated."""
+    """Create the repeatable click option `--layout`, which passes a `Layout` to the command."""
 
     def parse(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> Layout:
         try:

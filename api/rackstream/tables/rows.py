@@ -1,4 +1,4 @@
-"""The data rows of a table, with the cells of the columns that are needed."""
+"""Iterates over a table's data rows, and picks out the cells of the requested columns."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ def is_total(cell: str) -> bool:
 
 
 def header_of(start: Sequence[str], columns: Sequence[Column]) -> Header:
-    """The header of a table that begins with these lines. It may lack columns."""
+    """Find the header in a CSV or JSON Lines file's first lines. It may lack some of `columns`."""
     return Header.of(json_names(start), columns) if is_json(start) else Header.find(start, columns)
 
 
 class Rows:
-    """Iterates once over (row number, cells of `columns`); `columns` has at least two entries.
+    """Reads a table once, and yields each row's number and its cells for two or more `columns`.
 
     Row numbers count the file's lines from 1. Titles above the header, a row of units below it,
     repeated headers, empty rows and rows that the layout filters out are skipped. Columns may be
@@ -84,7 +84,7 @@ class Rows:
         """The number of skipped rows and columns, by kind. Readers add theirs."""
 
     def notes(self) -> list[str]:
-        """Sentences about units that the layout has replaced, and about what was skipped."""
+        """Return notes for the user on overridden units and on skipped rows and columns."""
         return [
             f"Column {shown(place.name)} was read as {shown(place.unit)}, as the layout says."
             for place in self._places.values()
@@ -108,7 +108,7 @@ class Rows:
         self._indexes.extend(indexes)
 
     def unit_of(self, key: str, known: Mapping[str, _Meaning]) -> _Meaning:
-        """Return the entry of `known` for the column's lower-case unit ("" if it has no unit).
+        """Look up the column's unit in `known`, whose keys are lower case, with "" for no unit.
 
         Raises TableRefused if the unit is not in `known`.
         """
@@ -126,7 +126,7 @@ class Rows:
         return known[place.unit.casefold()]
 
     def is_summary(self) -> bool:
-        """Whether a cell of the current row says "Total", "Average" or the like, or is a remark.
+        """Whether the current row is a summary, such as "Total" or "Average", or a remark.
 
         Data rows can contain these words too, so call this only for a row that fails to parse.
         """

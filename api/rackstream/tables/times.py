@@ -96,7 +96,7 @@ _UTC: Final = re.compile(r"(?:Etc/)?(?:UTC|GMT|Z)?[+-]?[0:]*", re.IGNORECASE)
 
 
 class AmbiguousTime(TableRefused):
-    """A time can be read in two ways. Another row may show which is right."""
+    """A time that can be read in two ways, such as 11/12/2023. A later row may resolve it."""
 
 
 class TimeColumn:
@@ -216,10 +216,10 @@ class TimeColumn:
 
 
 class TimedRows:
-    """Iterates once over (row, microseconds, cells) of rows whose first column is `time`.
+    """Parses each row's time, and yields (row number, Unix microseconds, cells).
 
-    The second column may be DATE. Summary rows are skipped. The time format is inferred from the
-    first rows. Local times with a column of zones are refused.
+    The first column must be `time`, and the second may be DATE. The format is inferred from the
+    first rows. Summary rows are skipped. Times with a separate, non-UTC zone column are refused.
     """
 
     def __init__(self, rows: Rows) -> None:
@@ -231,7 +231,7 @@ class TimedRows:
 
     @property
     def milliseconds_remedy(self) -> str:
-        """Return advice on declaring times as milliseconds; "" unless seconds were assumed."""
+        """Advice on how to declare the times as milliseconds. Empty unless seconds were assumed."""
         if not self._column.has_assumed_seconds:
             return ""
         return self._rows.layout.remedy(self._rows.place("time").setting("time", "ms"))
@@ -312,7 +312,8 @@ def _unit_of(number: Decimal, text: str) -> Decimal:
 
 
 def _without_rounding(at_us: int, days: Decimal) -> int:
-    """Round a spreadsheet time to the second, or to the millisecond if it has over 5 decimals."""
+    """Round a spreadsheet time to the second, or to the millisecond if `days` has over 6
+    decimals."""
     exponent = days.as_tuple().exponent
     step = SECOND_US if isinstance(exponent, int) and exponent >= -_SHOWN_DECIMALS else 1_000
     return (at_us + step // 2) // step * step
@@ -332,7 +333,7 @@ def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
 
 
 def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout) -> list[date]:
-    """Parse the day of each (row, text). A later date may reveal the order of day and month."""
+    """Parse a column of dates, given as (row, text). Any row may reveal the day-month order."""
     times = TimeColumn("date", separator=separator, layout=layout)
 
     def parse(row: int, text: str) -> date:

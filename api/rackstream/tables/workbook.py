@@ -44,9 +44,10 @@ _SPREADSHEET_DIGITS: Final = 15
 def workbook_sheets(
     file: IO[bytes], columns: Sequence[Column], layout: Layout
 ) -> Iterator[dict[str, Iterator[str]]]:
-    """The CSV lines of each sheet that has `columns`, by title. There is at least one sheet.
+    """Open a workbook, and yield the CSV lines of each sheet that has `columns`, by title.
 
-    Raises TableRefused if the file is not an .xlsx workbook, is too large, or is damaged.
+    If none has them all, the closest matches are yielded. Raises TableRefused if the file is not an
+    .xlsx workbook, is too large, or is damaged.
     """
     # Imported here because most tables are CSV.
     from openpyxl import load_workbook
@@ -142,7 +143,7 @@ class _Echo:
 
 
 def _text(cell: Any, decimal_mark: str, shows_currency: bool) -> str:
-    """A cell as spreadsheets save it in a CSV file, but with ISO dates."""
+    """Format a cell as a spreadsheet would save it to CSV, but with ISO dates."""
     value = cell.value
     if value is None:
         return ""

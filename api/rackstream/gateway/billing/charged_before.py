@@ -1,4 +1,4 @@
-"""The payment of a request that was charged, but whose process ended before it answered."""
+"""Lets a client retry for free if the gateway crashed after charging and before answering."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rackstream.types import ClusterId
 
 
 class ChargedBefore:
-    """A payment that was charged before. The request is served again, and nothing is charged."""
+    """Stands in for the payment of a retry whose first attempt was charged. It charges nothing."""
 
     def __init__(self, receipt: Receipt, cost: Cost, chain_id: int) -> None:
         self._receipt = receipt

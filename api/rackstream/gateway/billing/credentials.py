@@ -30,11 +30,12 @@ async def receipts_reader(
     gateway: Address,
     now: int,
 ) -> tuple[Address, Address | None]:
-    """Return the payer and the key whose receipts a request may list. None means all keys.
+    """Authenticate a request to list receipts. Return the payer, and the key whose receipts may be
+    listed (None for all of the payer's keys).
 
-    An API key is not checked on chain, because its holder signed the vouchers for these receipts.
-    An expired key can therefore still read them. Raises BadApiKey, or Unavailable if a contract
-    account's signature cannot be checked.
+    An API key is not checked on chain: its holder signed these receipts' vouchers, and may read
+    them even after the key expires. Raises BadApiKey, or Unavailable if a contract account's
+    signature cannot be checked.
     """
     given = credential(headers)
     if given.startswith(receipts_token.PREFIX):

@@ -1,10 +1,10 @@
-"""Writes charges and receipts to the database, those of many requests in one transaction.
+"""Writes charges and receipts to the database, batching many requests into one transaction.
 
-While one transaction is being committed, new entries wait for the next one, so commit latency does
-not limit throughput. Each commit costs CPU time, so a busy journal spaces them out.
+New entries queue up while a transaction commits, so commit latency does not limit throughput. Each
+commit costs CPU time, so a busy journal pauses between commits.
 
-When a commit fails, its outcome is unknown: every request that waited for it fails, and nothing is
-written until the state has been read again from the database (`on_failure`).
+When a commit fails, its outcome is unknown. Every request that waited for it fails, and nothing is
+written until `on_failure` has reloaded the state from the database.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class Journal:
 
     def _fail(self, batch: _Waiting, error: Exception) -> None:
         _log.error("charges cannot be written", exc_info=error)
-        # Customers read this. The cause is in the log.
+        # Customers see this message, so the cause goes only to the log.
         self.failure = StoreUnavailable("the gateway cannot record charges; its operator must act")
         self._wake.clear()
         batch, self._waiting = batch + self._waiting, []

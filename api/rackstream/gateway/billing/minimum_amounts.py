@@ -21,13 +21,13 @@ _X402_GAS: Final = 244_000
 _COLLECTION_BYTES: Final = 370
 _VOUCHER_BYTES: Final = 93
 _X402_BYTES: Final = 900
-"""The size of the two transactions together."""
+"""The total size of a streamed request's two transactions."""
 
 _COLLECTION_MULTIPLE: Final = 20
 """A routine collection must bring in this many times its gas cost, so gas takes at most 5 %."""
 
 _GAS_TOLERANCE: Final = 2
-"""An x402 payment that was offered is accepted until the gas price has doubled."""
+"""The gateway still accepts an earlier x402 offer after the gas price rises by this factor."""
 
 
 def collection_gas(vouchers: int) -> int:
@@ -49,9 +49,8 @@ def x402_cost_usd6(gas_cost: GasCost) -> int:
 
 @dataclass(eq=False, repr=False)
 class MinimumAmounts:
-    """The smallest amounts that are worth their gas, in 10⁻⁶ dollars. An amount that is not
-    configured follows from the gas price.
-    """
+    """The smallest amounts that are worth their gas, in 10⁻⁶ dollars. Amounts that are not
+    configured are computed from the gas price."""
 
     gas_cost: GasCost
     collect_least_usd6: int | None

@@ -1,4 +1,4 @@
-"""The transactions that a gateway expects to send in a day, before it has sent any."""
+"""Estimates a gateway's daily transactions, to forecast its gas until it has a history."""
 
 from __future__ import annotations
 

@@ -54,8 +54,8 @@ class RecentAnswer:
 
 
 class Claim:
-    """The exclusive right to serve a request, so that its repeats wait. `answer` is set if the
-    request was answered before. Always call `release`."""
+    """A lock on one request, which makes retries wait while it is served. `answer` is the cached
+    answer, if there is one. Always call `release`."""
 
     def __init__(
         self, answers: RecentAnswers, name: RequestName, request_hash: Digest, turn: _Turn
@@ -115,7 +115,7 @@ class Claim:
 
 @dataclass(slots=True)
 class _Turn:
-    """The requests that share a name. Only one of them is served at a time."""
+    """A lock shared by a request and its retries, and the number that hold or await it."""
 
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     requests: int = 0
@@ -180,12 +180,12 @@ class RecentAnswers:
             self._forget()
 
     def payers(self) -> list[Address]:
-        """The payers who may still repeat a request that was served."""
+        """Return the payers who were served recently enough to retry a request."""
         oldest = self._now() - _SERVED_SECONDS
         return [payer for payer, served_at in self._payers.items() if served_at >= oldest]
 
     def add_served(self, name: RequestName) -> None:
-        """Note that the request with this name is served."""
+        """Record that a request is being served, and drop expired records."""
         now, receipt_id = self._now(), name.receipt_id
         self._payers[name.payer] = now
         self.served[receipt_id] = now

@@ -1,4 +1,4 @@
-"""The interface between a request and the way it is paid for, and the writer of receipts."""
+"""The interface that all payment methods implement, and the writer of receipts."""
 
 from __future__ import annotations
 
@@ -55,10 +55,11 @@ class RequestPayment(Protocol):
         """The id of the receipt for this payment."""
 
     def response(self, charge_usd6: int | None) -> PaymentResponse:
-        """The payment details that the customer gets with the answer."""
+        """Build the payment confirmation for the answer's headers."""
 
     def hold(self, cost: Cost) -> None:
-        """Reserve an amount within the request's range of cost. Raises PaymentRefused."""
+        """Reserve an amount between the request's minimum and maximum cost. Raises
+        PaymentRefused."""
 
     async def lock(self, needed: LockNeeded) -> bool:
         """Lock the needed amount on chain, if the customer consents. Returns whether `hold` can be
@@ -79,11 +80,8 @@ class RequestPayment(Protocol):
         """
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:
-        """Record durably what the request has cost so far, and at the end whether the answer broke
-        off.
-
-        Raises StoreUnavailable.
-        """
+        """Durably record the request's cost so far. The last call says whether the answer was cut
+        off. Raises StoreUnavailable."""
 
     def release(self) -> None:
         """Free the part of the reservation that was not charged."""
@@ -140,7 +138,7 @@ class VoucherTooLow(PaymentRefused):
 
 
 class LockNeeded(PaymentRefused):
-    """The request would leave too large a debt that is neither collected nor locked.
+    """The payer must lock funds on chain, because its unsecured debt would grow too large.
 
     The gateway asks for a lock that covers `cover_usd6` until `until`, and a new voucher for
     `cumulative_usd6`. It rejects a lock that covers less than `min_usd6`.

@@ -19,13 +19,13 @@ HALF_LIFE_SECONDS: Final = 30.0
 _MIN_REQUESTS: Final = 1_000
 """Below this many recent requests (about 23 a second), moving a partition is not worth it."""
 
-# A process may exceed the mean by this much, or by random variation if that is more.
+# A process's load may exceed the mean by this share, or by this many standard deviations.
 _TOLERATED_SHARE: Final = 0.04
 _TOLERATED_DEVIATIONS: Final = 3
 
 
 class RecentRequests:
-    """The requests that clients have sent to this process, by partition."""
+    """Counts the requests that clients sent to this process, by partition."""
 
     def __init__(self) -> None:
         self.counts = [0.0] * (PAYER_PARTITIONS + 1)
@@ -40,7 +40,8 @@ class RecentRequests:
 
 
 class Balance:
-    """The load of the running processes. Each process computes it from the same database rows."""
+    """Decides which partitions each process releases or claims, to even out the load. All processes
+    compute this from the same database rows."""
 
     def __init__(
         self,

@@ -36,7 +36,7 @@ from rackstream.store.processes import LEAD, partition_of
 _log = structlog.get_logger(__name__)
 
 OWNER_SECONDS: Final = 30.0
-"""The time that a request waits for an owner. It exceeds the time to evict a silent machine."""
+"""How long a request waits for its partition to get an owner. Evicting a dead owner is faster."""
 
 _RETRY_SECONDS: Final = 0.1
 

@@ -1,4 +1,4 @@
-"""The owner's end of a link: it serves each request as if its client had sent it here."""
+"""Serves the requests that another process of the gateway forwards over a link."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from rackstream.service.web.server import CLOSED
 _log = structlog.get_logger(__name__)
 
 Serve = Callable[[int, Scope, Receive, Send], Awaitable[bool]]
-"""Serves a request of a partition. Returns False if this process is not its owner."""
+"""Serves a request for the given partition. Returns False if this process does not own it."""
 
 
 class IncomingLink(Link):
-    """Serves another process's requests. `scope` is from the request that opened the link."""
+    """Serves requests forwarded by another process. `scope` is the link's upgrade request."""
 
     def __init__(self, scope: Scope, serve: Serve) -> None:
         super().__init__()
@@ -91,9 +91,8 @@ class IncomingLink(Link):
 
 
 class _Exchange:
-    """One request and its response. `ended` is done when the response is complete, or its client
-    has left.
-    """
+    """The ASGI `receive` and `send` of one forwarded request. `ended` is done when the response is
+    complete or the client has disconnected."""
 
     __slots__ = ("_body", "_has_room", "_link", "_number", "_undelivered_bytes", "ended")
 

@@ -51,7 +51,7 @@ class Kind(IntEnum):
 
 
 def headers_of(lines: Sequence[bytes]) -> list[tuple[bytes, bytes]]:
-    """The headers in a head's lines, where names and values alternate."""
+    """Pair up a frame's head lines, which alternate between header names and values."""
     return list(zip(lines[::2], lines[1::2], strict=True))
 
 
@@ -73,7 +73,7 @@ class Link(asyncio.Protocol):
     def send(
         self, kind: Kind, number: int = 0, head: Iterable[bytes] = (), body: bytes = b""
     ) -> None:
-        """Send a frame. HTTP allows no line break within the parts of a head."""
+        """Send a frame. The items of `head` are joined by newlines, so they must contain none."""
         if not self._outgoing:
             self._loop.call_soon(self._flush)
         lines = b"\n".join(head)
@@ -83,7 +83,7 @@ class Link(asyncio.Protocol):
         self.transport = cast(asyncio.Transport, transport)
 
     def keep_alive(self) -> None:
-        """Send pings from now on, and expect them."""
+        """Ping the other end periodically, and abort the link if it stays silent."""
         self._silent_pings += 1
         if self._silent_pings > _MAX_SILENT_PINGS:
             self.transport.abort()

@@ -75,16 +75,16 @@ class Membership:
         self._is_leading = asyncio.Event()
 
     def owner_of(self, partition: int) -> Peer | None:
-        """The other process that owns the partition, as of the last step."""
+        """Return the peer that owned the partition when the database was last read."""
         return self._owners.get(partition)
 
     async def join(self) -> None:
-        """Register this process, and take a first step. Raises StoreUnavailable."""
+        """Register this process and claim its first partitions. Raises StoreUnavailable."""
         await self.store.register(self.url)
         await self.step()
 
     async def run(self) -> None:
-        """Take steps until cancelled. Raises StoreUnavailable."""
+        """Rebalance the partitions periodically until cancelled. Raises StoreUnavailable."""
         # Reset the absence timers: a database outage makes every process look absent.
         self._absent_since.clear()
         while True:
@@ -97,7 +97,7 @@ class Membership:
         await loop()
 
     async def step(self) -> None:
-        """Run the steps in the module's docstring once. Raises StoreUnavailable."""
+        """Exchange reports, evict absent processes and rebalance once. Raises StoreUnavailable."""
         await self.reports.publish(self.recent.report(asyncio.get_running_loop().time()))
         # A release whose outcome is unknown is repeated before the owners are read.
         await self._release()

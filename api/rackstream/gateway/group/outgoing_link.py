@@ -1,4 +1,4 @@
-"""The forwarding end of a link, in the process that received the clients' requests."""
+"""Forwards clients' requests over a link to another process, and relays the responses."""
 
 from __future__ import annotations
 

@@ -48,7 +48,7 @@ class Peer:
 
 
 class Peers:
-    """The other processes. They authenticate with `secret`, derived from the account's key."""
+    """Tracks the gateway's other processes. All share a `secret` derived from the account's key."""
 
     def __init__(self, signer: Signer) -> None:
         signature = signer.sign(keccak256(b"Rackstream gateway: secret of its processes"))
@@ -56,7 +56,8 @@ class Peers:
         self._peers: dict[int, Peer] = {}
 
     def follow(self, urls: Mapping[int, str]) -> Mapping[int, Peer]:
-        """Replace the peers with these ids and URLs. Requests that wait for a removed peer fail."""
+        """Update the peers to match `urls`, by process id. Pending requests to removed peers
+        fail."""
         for process_id in self._peers.keys() - urls.keys():
             self._peers.pop(process_id).close()
         for process_id in urls.keys() - self._peers.keys():

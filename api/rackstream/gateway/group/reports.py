@@ -1,4 +1,4 @@
-"""The reports that a gateway's processes exchange: requests, load of servers, large debts."""
+"""Shares request counts, server load and large debts between a gateway's processes."""
 
 from __future__ import annotations
 
@@ -80,8 +80,8 @@ class Reports:
         return channel
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Mark a channel's vouchers as public in this process only. Other processes have already
-        marked each stored voucher as used."""
+        """Record locally that a channel's vouchers are visible on chain. Other processes need no
+        notice, because they already treat each stored voucher as used."""
         self.accounts.mark_public(payer, key)
 
     async def refresh_all(self, payers: Collection[Address]) -> None:

@@ -20,15 +20,14 @@ _HEAD: Final = ("id", "object", "created", "model", "system_fingerprint")
 
 
 class AnswerFormat(Protocol):
-    """Formats one answer, whole or as a stream. The receipt's hash covers what it returns. `usage`
-    is what is charged.
-    """
+    """Encodes a model server's answer for the customer, whole or as a stream. The receipt's hash
+    covers the encoded bytes. `usage` is the charged token count."""
 
     def whole(self, body: bytes, usage: Usage) -> bytes:
         """Encode a whole answer."""
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
-        """Encode one event of the server, given as an object and as its JSON."""
+        """Encode one streamed event. `event` is the parsed form of the JSON in `data`."""
 
     def end(self, usage: Usage) -> bytes:
         """Encode the end of a complete stream."""

@@ -27,9 +27,9 @@ UNKNOWN_CONTEXT_TOKENS: Final = 4_096
 
 OFFERED_TOKENS: Final = 16_384
 OFFERED_USD6: Final = 1_000_000
-"""An x402 payment takes the whole amount of the offer, and the unused part can be withdrawn only a
-day later. So the offer for a request without `max_tokens` is limited to OFFERED_TOKENS and to one
-dollar, the limit of x402's official clients."""
+"""Caps the x402 offer for a request without `max_tokens`, together with OFFERED_TOKENS. The
+customer pays the whole offer, and can withdraw the unused part only a day later. One dollar is the
+limit of x402's official clients."""
 
 
 class AnswerLength(NamedTuple):
@@ -55,8 +55,8 @@ class AnswerLength(NamedTuple):
         return cls(min(SHORT_ANSWER_TOKENS, longest), longest)
 
     def cost(self, request: InferenceRequest, price: Price, lowest: Price) -> Cost:
-        """Return the request's range of cost at `price`. `lowest` is the lowest recent price, at
-        which an earlier x402 offer may have been made."""
+        """Return the request's minimum and maximum cost at `price`. `lowest` is the lowest recent
+        price, at which an earlier x402 offer may have been made."""
 
         def charge(price: Price, tokens: int) -> int:
             return price.charge_up_usd6(request.max_input, tokens * request.answers)

@@ -66,7 +66,7 @@ class Usage(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RequestError:
-    """An error that is the request's fault, in OpenAI's format."""
+    """A model server's error that the request caused. `body` is in OpenAI's format."""
 
     status: int
     message: str
@@ -75,7 +75,7 @@ class RequestError:
 
 
 def parse_answer(data: bytes) -> Mapping[str, Any]:
-    """An answer, or an event of a stream. Raises UpstreamFault if it is not a JSON object."""
+    """Parse an answer or a stream event. Raises UpstreamFault if it is not a JSON object."""
     try:
         value = from_json(data)
     except ValueError:
@@ -185,8 +185,11 @@ def context_error(reason: str, details: Mapping[str, Any] | None = None) -> Requ
 
 
 def suspected_error(status: int, body: bytes) -> RequestError | None:
-    """Parse a status 500 response into an error for the customer, to be shown if the request proves
-    to be at fault. Return None for other statuses, or if the server gives no reason."""
+    """Parse a status 500 response as if the request had caused it.
+
+    The customer sees this error only if a retry confirms the suspicion. Returns None for other
+    statuses, or if the server gives no reason.
+    """
     try:
         message, _ = _message(from_json(body))
     except ValueError:
@@ -197,7 +200,7 @@ def suspected_error(status: int, body: bytes) -> RequestError | None:
 
 
 def event_error(event: Mapping[str, Any]) -> int | None:
-    """The status of the error that an event of a stream reports; None if it reports none."""
+    """Return the HTTP status of the error in a stream event, or None if it has no error."""
     error = event.get("error")
     if not error:
         return None
@@ -232,14 +235,14 @@ def _message(shape: object) -> tuple[str | None, str | None]:
 
 
 def _invalid_field(entry: object) -> str:
-    """Describe an entry such as `{"loc": ["body", "stop"], "msg": "…"}`."""
+    """Format a FastAPI validation error, such as `{"loc": ["body", "stop"], "msg": "…"}`."""
     if not isinstance(entry, Mapping) or "msg" not in entry:
         return str(entry)
     return ": ".join([".".join(map(str, entry.get("loc") or [])), str(entry["msg"])])
 
 
 def _texts(value: object) -> Iterator[str]:
-    """All texts within a part of an answer. The arguments of a tool call may be an object."""
+    """Yield the text of all values in a nested JSON value, except the fields in `_LABELS`."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping):

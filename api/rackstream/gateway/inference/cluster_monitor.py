@@ -54,9 +54,8 @@ async def require_registered(models: ModelRegistry, quote: Quote) -> None:
 async def require_stated(
     models: ModelRegistry, chain_id: int, signed: SignedModelStatement
 ) -> None:
-    """Raise ConfigurationError if a statement is not by the model's registered owner, or is about
-    other weights than the registered ones.
-    """
+    """Check a signed model statement against the ModelRegistry. Raises ConfigurationError if its
+    signer or weights differ from the registered ones."""
     statement, domain = signed.statement, model_domain(chain_id, models.address)
     try:
         signed.verify(domain, *await models.owner_and_weights(statement.model_id))

@@ -1,4 +1,4 @@
-"""Ends the work for an answer when its customer is gone, or when it takes too long."""
+"""Cancels a request when its client disconnects or its answer takes too long."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class WhileConnected:
         ) from None
 
     def _cancel(self, _: object) -> None:
-        # The body may have ended at the same moment.
+        # The `with` block may have ended at the same moment.
         if self._task is not None and not self._has_cancelled:
             self._has_cancelled = True
             self._task.cancel()

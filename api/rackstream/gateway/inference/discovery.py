@@ -35,8 +35,10 @@ def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:
 def question_of_directory(
     headers: Mapping[str, str], endpoint: Endpoint, models: Iterable[str]
 ) -> bytes:
-    """Return an example body for an empty request, as directories send. A request with a payment or
-    a key stays empty, because nobody should pay for an example."""
+    """Return an example body to replace the empty one that x402 directories send.
+
+    Returns no body if the request carries a payment or key, so that nobody pays for the example.
+    """
     if any(name in headers for name in _PAYMENTS):
         return b""
     return to_json(example_request(endpoint, next(iter(models), "any")))

@@ -70,9 +70,8 @@ _UPSTREAM_KEYS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ClusterHealth:
-    """A cluster's on-chain state. `is_reliable`: recently measured, not disputed, and mostly
-    available.
-    """
+    """A cluster's on-chain status. It is reliable if its figures are recent and it is at least 95 %
+    available."""
 
     is_live: bool
     is_reliable: bool
@@ -85,7 +84,7 @@ class ClusterHealth:
 
 @dataclass(frozen=True, slots=True)
 class ServedModel:
-    """A model on one of a cluster's servers."""
+    """One model on one server, with the signed quote that sets its price."""
 
     signed: SignedQuote
     upstream: Upstream
@@ -111,7 +110,7 @@ class Choice(NamedTuple):
 
 
 class LowestLoad:
-    """A cluster's lowest load in the last OFFER_SECONDS."""
+    """Tracks a cluster's minimum load over a sliding window of OFFER_SECONDS."""
 
     def __init__(self) -> None:
         # Times and loads, both increasing: a load is forgotten when a lower one follows.
@@ -129,7 +128,7 @@ class LowestLoad:
 
 
 class Fleet:
-    """All served models. `ClusterMonitor` keeps `health` up to date."""
+    """The models and servers that the gateway sells. `ClusterMonitor` updates `health`."""
 
     def __init__(
         self,
@@ -192,7 +191,8 @@ class Fleet:
         return self._by_cluster.get(cluster_id, ())
 
     def load_bps(self, cluster_id: ClusterId) -> int:
-        """The share of a cluster's slots in use, in 1/10,000, without leased servers."""
+        """Return the share of a cluster's slots in use, in basis points. Leased servers are
+        excluded."""
         taken = slots = 0
         for server in self._by_cluster[cluster_id]:
             if not server.is_leased:

@@ -1,4 +1,4 @@
-"""Makes a conversation readable for any model server.
+"""Rewrites a chat history into a form that every model server accepts.
 
 Clients send the whole conversation with each request. Unsupported parts are therefore converted,
 because rejecting one would also fail every later request. A part is converted the same way each
@@ -34,13 +34,16 @@ def parse_body(body: bytes) -> object:
 
 
 def note(kind: str) -> str:
-    """The text that replaces content of this type."""
+    """Return the placeholder text for unsupported content, such as an image."""
     return f"[{kind[:40]} left out: this model reads only text]"
 
 
 def text_of(content: object, place: str, *, is_question: bool = False) -> str:
-    """Extract the text of a string or list of parts. A note replaces images and files, which have
-    no price. With `is_question`, raise Malformed instead, because the answer needs them."""
+    """Extract the text of a message's content, which is a string or a list of parts.
+
+    Images and files become placeholders. If `is_question` is set, they raise Malformed instead,
+    because the model could not answer without them.
+    """
     if isinstance(content, str):
         return content
     if not isinstance(content, list) or not all(isinstance(part, dict) for part in content):
@@ -64,7 +67,7 @@ def is_question(before: list[Fields], is_last: bool) -> bool:
 
 
 def arranged(given: list[Fields]) -> list[Fields]:
-    """The messages in an order that all chat templates accept.
+    """Merge and reorder messages so that all chat templates accept them.
 
     1. System messages at the start become one. A later one stays in its place, as a marked part of
        the user's message or the tool's result: many templates reject or move it.
@@ -114,7 +117,7 @@ def _arguments(text: str) -> str:
 
 
 def string_of(fields: Mapping[str, Any], name: str, place: str) -> str:
-    """A field that must be a string. Raises Malformed."""
+    """Return the string field `name`. Raises Malformed if it is missing or not a string."""
     value = fields.get(name)
     if not isinstance(value, str):
         raise Malformed(f"{place}.{name}", value, "a string")

@@ -37,7 +37,7 @@ class LeaseMonitor:
         self._book = LeaseBook()
         self._gpu_counts: dict[ClusterId, int] = {}
         self.uncertain: list[ClusterId] = []
-        """Clusters that are leased in part, and have a server whose GPUs are unknown."""
+        """Partly leased clusters with a server whose GPUs the fleet file does not list."""
 
     async def run(self, clock: Clock) -> None:
         while True:

@@ -39,7 +39,7 @@ TOOL_CALL_TOKENS: Final = 48
 # The markers around reasoning, and the white space beside them.
 _REASONING_TOKENS: Final = 8
 
-# For estimates: tokens of ordinary text are shorter in every language.
+# A deliberately high figure, so that estimated token counts are too low in every language.
 _CHARS_PER_TOKEN: Final = 6
 
 
@@ -61,13 +61,15 @@ class Prompt(NamedTuple):
     context: tuple[str, ...] = ()
 
     def max_tokens(self, count: CountTokens | None = None) -> int:
-        """Upper bound, including a chat template. Without a tokenizer: one token per byte."""
+        """Return an upper bound on the input tokens, including the chat template. Without a
+        tokenizer, each byte counts as a token."""
         if count is None:
             return self.ids + self._template + len("".join(self.texts + self.context).encode())
         return self.min_tokens(count) + self.max_added(count)
 
     def max_added(self, count: CountTokens) -> int:
-        """An upper bound on the tokens that a server adds to those of the texts."""
+        """Return an upper bound on the tokens that a server adds for its template, tools and
+        schemas."""
         return self._template + sum(map(count, self.context))
 
     @property
@@ -75,14 +77,14 @@ class Prompt(NamedTuple):
         return TEMPLATE_TOKENS + MESSAGE_TOKENS * self.messages
 
     def min_tokens(self, count: CountTokens | None) -> int:
-        """The token count without any template; without a tokenizer, an estimate, rounded down."""
+        """Count the input tokens without the chat template. Without a tokenizer, estimate low."""
         if count is None:
             return self.ids + sum(map(len, self.texts)) // _CHARS_PER_TOKEN
         return self.ids + sum(map(count, self.texts))
 
 
 class _Choice:
-    """One answer to a request: the output received so far, and its reported tokens."""
+    """Accumulates the output and the reported token count of one choice in an answer."""
 
     __slots__ = (
         "bytes", "calls", "chars", "count", "counted", "finish_reason", "has_reasoning", "pieces",
@@ -112,7 +114,8 @@ class _Choice:
                 self.counted += self.count(text)
 
     def textless(self, has_tools: bool) -> int:
-        """Without a tokenizer, an upper bound on the output tokens that produced no text."""
+        """Return an upper bound on the output tokens that have no text, such as tool call
+        markup."""
         # A call that the token limit cuts before its name is not reported.
         calls = self.calls + (has_tools and self.finish_reason == "length")
         end = self.finish_reason == "stop" and self.bytes > 0
@@ -133,11 +136,11 @@ class _Choice:
 
 
 class Meter:
-    """Meters one answer, given whole or as the events of a stream.
+    """Counts the billable tokens of one answer, whole or streamed.
 
-    The result never exceeds `max_usage`, for which the payment was held. `counted_input` is the
-    server's own count of the prompt, if known. With `may_have_no_text`, the request may produce
-    tokens without text, so the text does not bound the output. `template_tokens` is the size of the
+    The result never exceeds `max_usage`, which the payment covers. `counted_input` is the server's
+    own count of the prompt, if known. With `may_have_no_text`, the request may produce tokens
+    without text, so the text does not bound the output. `template_tokens` is the size of the
     server's chat template, as declared by the operator.
     """
 
@@ -199,11 +202,11 @@ class Meter:
 
     @property
     def lacks_input(self) -> bool:
-        """Whether the input is only estimated."""
+        """Whether neither the server nor a tokenizer has counted the input tokens."""
         return not self._inputs and self._count is None and not self._is_counted
 
     def take_input(self, tokens: int) -> None:
-        """Add the server's count of the prompt, which it has not reported with the answer."""
+        """Record an input token count that was queried separately from the answer."""
         self._prompt_tokens, self._total = max(tokens, self._counted_prompt()), None
 
     def take_event(self, event: Mapping[str, Any]) -> None:
@@ -269,7 +272,7 @@ class Meter:
         )
 
     def so_far(self) -> Usage:
-        """The usage so far, for a record while the answer is streaming."""
+        """Estimate the usage so far, for an interim receipt while the answer streams."""
         return self._usage(_Choice.so_far)
 
     def total(self) -> Usage:
@@ -310,7 +313,7 @@ class Meter:
         return self._prompt_tokens
 
     def is_overclaimed(self) -> bool:
-        """Whether the upstream reported more than the upper bound."""
+        """Whether the model server reported more tokens than the gateway charges for."""
         total = self.total()
         # The end of an answer is a token without text.
         output = sum((choice.reported or 0) - 1 for choice in self._choices.values())

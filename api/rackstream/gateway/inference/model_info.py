@@ -1,5 +1,6 @@
-"""Asks model servers about their models (see `features.payments.model_servers`), and for a
-request's token count. OpenAI's protocol cannot count, so each server has its own way:
+"""Queries model servers for their models' limits and for the token counts of prompts.
+
+OpenAI's protocol has no endpoint for counting, so each server needs its own:
 
 | server | tokens of a request |
 |---|---|
@@ -42,7 +43,7 @@ from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.gateway.inference.upstream import UpstreamAnswered, Upstreams
 
 COUNT_SECONDS: Final = 2.0
-"""The longest time that a count may take."""
+"""The timeout for asking a server to count a prompt's tokens."""
 
 _LEARN_SECONDS: Final = 10.0
 _PROBE_SECONDS: Final = 60.0
@@ -58,9 +59,8 @@ _Key: TypeAlias = tuple[str, str]
 
 
 class ModelInfo:
-    """The information that the fleet's servers report about their models. `run` keeps it up to
-    date.
-    """
+    """Caches what each server reports about its models, such as context length. `run` refreshes
+    it."""
 
     def __init__(self, fleet: Fleet, upstreams: Upstreams) -> None:
         self._upstreams = upstreams
@@ -114,9 +114,8 @@ class ModelInfo:
         return known is not None and known.software in software
 
     async def require_fitting(self, served: ServedModel, request: InferenceRequest) -> None:
-        """Raise UpstreamAnswered if Ollama would cut the prompt. Other servers reject it
-        themselves. Raises UpstreamUnavailable.
-        """
+        """Check that the prompt fits into the context of an Ollama server, which would silently
+        truncate it. Raises UpstreamAnswered if it is too long, or UpstreamUnavailable."""
         known = self._known.get(_key(served))
         if known is None or known.software is not Software.OLLAMA:
             return
@@ -132,7 +131,7 @@ class ModelInfo:
             raise UpstreamAnswered(context_error(reason))
 
     async def count_paid_input(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        """Count like `count_input`, but also on servers where counting uses the GPU."""
+        """Query a paid request's input token count. Unlike `count_input`, this may use GPU time."""
         if not self.runs(served, Software.OLLAMA):
             return await self.count_input(served, request)
         with suppress(UpstreamUnavailable, TimeoutError):
@@ -220,8 +219,8 @@ class ModelInfo:
             await asyncio.sleep(pause)
 
     async def _learn(self, served: ServedModel) -> Report | None:
-        """Query the server. Earlier values are kept if it does not report them now, because it is
-        restarting or has unloaded the model."""
+        """Refresh the cached report about a model. Values that the server omits, for example after
+        unloading the model, keep their earlier value."""
         key, ask = _key(served), partial(self._upstreams.ask, served.upstream)
         try:
             async with asyncio.timeout(_LEARN_SECONDS):
@@ -268,8 +267,8 @@ class ModelInfo:
         return None
 
     async def _post(self, served: ServedModel, path: str, question: bytes) -> object:
-        """Return the server's answer, or None if it rejects the question. Raises
-        UpstreamUnavailable if it has no such endpoint."""
+        """POST a query and return the parsed answer, or None if the server rejects it. Raises
+        UpstreamUnavailable if the endpoint does not exist."""
         status, answer = await self._upstreams.ask(served.upstream, path, question)
         if status in _NO_ENDPOINT:
             raise UpstreamUnavailable(f"{served.upstream.host} has no {path}")

@@ -23,8 +23,8 @@ EMBED_PATH: Final = "/api/embed"
 
 
 def count_question(request: InferenceRequest, model: str) -> tuple[str, bytes] | None:
-    """The path and body of a request whose `prompt_eval_count` is the input size of `request`. None
-    if Ollama would reject the request anyway."""
+    """Build the path and body of an Ollama request that counts the prompt's tokens. Returns None if
+    the messages are malformed."""
     fields = request.fields
     question = {"model": model, "stream": False, "truncate": False, "options": {"num_predict": 1}}
     if request.endpoint is Endpoint.COMPLETIONS:
@@ -38,7 +38,7 @@ def count_question(request: InferenceRequest, model: str) -> tuple[str, bytes] |
 
 
 def _messages(message: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """Make a message of each part of the content, as Ollama does."""
+    """Convert an OpenAI message to Ollama messages, one for each content part."""
     content = message.get("content")
     *first, last = (
         [part.get("text") for part in content]
@@ -61,13 +61,13 @@ def _messages(message: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def embed_question(request: InferenceRequest, model: str) -> bytes:
-    """The body for EMBED_PATH."""
+    """Convert an OpenAI embeddings request to the body for Ollama's EMBED_PATH."""
     fields = {name: request.fields.get(name) for name in ("input", "dimensions")}
     return to_json(fields | {"model": model, "truncate": False})
 
 
 def embeddings(request: InferenceRequest, body: bytes) -> bytes:
-    """An answer of EMBED_PATH in OpenAI's format. Raises UpstreamFault."""
+    """Convert Ollama's embeddings answer to OpenAI's format. Raises UpstreamFault."""
     answer = parse_answer(body)
     try:
         vectors = list(answer["embeddings"])

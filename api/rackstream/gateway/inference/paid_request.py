@@ -58,9 +58,8 @@ class WholeAnswer(NamedTuple):
 
 
 class _Produced(NamedTuple):
-    """A whole answer that is not charged yet. `is_overclaimed`: the server reported more usage than
-    is charged.
-    """
+    """A non-streamed answer that is not charged yet. `is_overclaimed` means that the server
+    reported more tokens than will be charged."""
 
     body: bytes
     content_type: str
@@ -81,7 +80,8 @@ class PaidInference:
     default_max_tokens: int | None
 
     def choices(self, request: InferenceRequest, regions: Sequence[str]) -> list[Choice]:
-        """List the choices for serving the request now. Raises the errors of `Fleet.choices`."""
+        """List the servers that can take the request, best first. Raises as `Fleet.choices`
+        does."""
         tokens = request.max_tokens
         if tokens is None:
             tokens = self.default_max_tokens or SHORT_ANSWER_TOKENS
@@ -111,10 +111,10 @@ class PaidInference:
     async def count_input(
         self, request: InferenceRequest, choices: list[Choice]
     ) -> InferenceRequest:
-        """Return the request with `template_tokens` set, and `counted_input` if a count is needed
-        and available. Without a count, the payment must cover one token per byte.
+        """Count a long prompt's tokens, so that the payment need not cover one token per byte.
 
-        Raises UpstreamAnswered if a chat is too long for every server, so that it is never queued.
+        Returns the request with `template_tokens` set, and `counted_input` if a count was needed
+        and available. Raises UpstreamAnswered if a chat is too long for every server.
         """
         if template_tokens := max(choice.served.template_tokens for choice in choices):
             request = replace(request, template_tokens=template_tokens)
@@ -326,7 +326,7 @@ class PaidInference:
         )
 
     def _probe(self, request: InferenceRequest, served: ServedModel) -> tuple[str, bytes]:
-        """The smallest request that the server answers if it works."""
+        """Build the path and body of a minimal request that tests whether the server works."""
         report, model = self.model_info.report(served), served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS or (report and report.kind is Kind.EMBEDDING):
             return probe(Kind.EMBEDDING, model)

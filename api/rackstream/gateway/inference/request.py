@@ -95,8 +95,8 @@ _UNPRICED: Final = frozenset(
         "use_beam_search", "echo", "prompt_logprobs",
     }
 )  # fmt: skip
-"""Fields that ask for input or output that has no price, or that the server does not count.
-Ignoring them would change the answer, so the request is rejected."""
+"""Fields that request unpriced or uncounted input or output. A request with one is rejected,
+because ignoring the field would change the answer."""
 
 _EMPTY: Final[tuple[object, ...]] = (None, [], {}, {"type": "text"})
 
@@ -109,8 +109,8 @@ _RENDERER_ARGUMENTS: Final = frozenset(
         "add_generation_prompt", "continue_final_message", "return_assistant_tokens_mask",
     }
 )  # fmt: skip
-"""Arguments of the chat template's renderer, which `chat_template_kwargs` must not set. On some
-servers it could otherwise pass uncounted messages, or another template."""
+"""Names that `chat_template_kwargs` must not set. On some servers, they would let a customer pass
+unbilled messages or replace the template."""
 
 _SPECIAL_TOKENS: Final = ("_token", "_tokens")
 """Suffixes of further names that `chat_template_kwargs` must not set. Templates repeat `eos_token`
@@ -128,9 +128,9 @@ class InferenceRequest:
             None if the customer set no limit.
         answers: The number of answers, for all prompts together.
         wants_usage: Whether the customer wants the usage at the end of a stream.
-        response: The request for a response that this chat completion answers, if any.
+        response: The original request, if it was made to the Responses API.
         counted_input: The input tokens by the model server's own count; None if it was not asked.
-        is_message: Whether this chat completion answers a request of Anthropic's API.
+        is_message: Whether the original request was made to Anthropic's Messages API.
         template_tokens: What a server may add to the prompt, beyond a usual chat template.
         ignored_tools: The types of the offered tools that the model does not get.
         max_input: The most input tokens that the request can use.
@@ -225,7 +225,7 @@ class InferenceRequest:
         return any(map(self.fields.get, _TEXTLESS))
 
     def answer_format(self, receipt_id: bytes, now: int) -> AnswerFormat:
-        """The format of this request's answer."""
+        """Create the formatter that encodes the answer in the API that the customer called."""
         if self.is_message:
             last = self.fields["messages"][-1]
             prefill = last["content"] if last["role"] == "assistant" else ""
@@ -272,7 +272,7 @@ class InferenceRequest:
 
 
 def _parts(endpoint: Endpoint, given: object) -> tuple[list[Any], int]:
-    """The parts of the prompt field, and the number of prompts."""
+    """Validate the prompt field. Return its parts and the number of prompts in it."""
     name = _PROMPTS[endpoint]
     if isinstance(given, str) and given and endpoint is not Endpoint.CHAT:
         return [given], 1
@@ -328,7 +328,7 @@ def _prompt(parts: list[Any], context: list[str], answers: int) -> Prompt:
 
 
 def _message(message: Mapping[str, Any]) -> list[str]:
-    """A message's texts. Images, audio and files are rejected: quotes have no price for them."""
+    """Extract a message's texts. Images, audio and files raise Malformed: they have no price."""
     texts: list[str] = []
     for name, value in message.items():
         if name == "reasoning" and value == message.get("reasoning_content"):

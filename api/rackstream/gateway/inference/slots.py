@@ -1,4 +1,4 @@
-"""The servers' slots, and the queue of paid requests that wait for one.
+"""Limits the concurrent requests to each model server, and queues the excess.
 
 Payers take turns, so one payer's burst delays another payer by one request at most. When the queue
 is full, the payer with the most waiting requests loses its newest one.
@@ -25,7 +25,7 @@ class _Waiter:
 
 
 class Slots:
-    """Hands out slots. Nothing else changes a server's `in_flight`."""
+    """Allocates the model servers' request slots. Only this class changes `Upstream.in_flight`."""
 
     def __init__(self, max_waiting: int, max_seconds: float) -> None:
         self._max_waiting = max_waiting

@@ -30,10 +30,10 @@ _MAX_WAITING_BYTES: Final = 256 * 1024
 
 
 class StreamedAnswer:
-    """A streamed answer. `receipt` has the usage recorded so far. Always call `close`.
+    """Relays a streamed answer and charges for it as it is sent. Always call `close`.
 
-    If the customer leaves before the server has reported the input tokens, the callback
-    `count_input` asks the server for them. The callback `free_slot` runs last.
+    If the client disconnects before the server has reported the input tokens, `count_input` queries
+    them. `free_slot` is called on close.
     """
 
     def __init__(
@@ -127,9 +127,8 @@ class StreamedAnswer:
         return self._format.event(event, data)
 
     def _failure(self, reading: asyncio.Task[bool]) -> BaseException | None:
-        """Return the error that ended the stream early, or None. Not every server ends it with
-        `[DONE]`.
-        """
+        """Return the error that cut the stream short, or None if the answer is complete. A complete
+        answer may lack `[DONE]`."""
         error = reading.exception()
         if self._meter.is_complete or (error is None and reading.result()):
             return None

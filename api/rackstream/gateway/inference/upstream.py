@@ -72,7 +72,7 @@ class UpstreamAnswered(RackstreamError):
 
 
 class _Refused(UpstreamUnavailable):
-    """The server answered with an error. `suspected` is set if the request may have caused it."""
+    """An error response from a model server. `suspected` is set if the request may be at fault."""
 
     def __init__(self, status: int, body: bytes) -> None:
         super().__init__(f"the model's server reported an error ({status})")
@@ -82,10 +82,11 @@ class _Refused(UpstreamUnavailable):
 
 @dataclass(slots=True)
 class Upstream:
-    """One server and its current state. `slots` is how many requests it processes at a time.
-    `gpu_ids` are the GPUs that it uses; empty if they are unknown. `active_at` is when it last
-    sent output, by the event loop's clock. `round_trip_ms` is its best response time without
-    inference, a measure of its distance.
+    """One model server and its current state.
+
+    `slots` is its number of concurrent requests. `gpu_ids` is empty if its GPUs are unknown.
+    `active_at` is the event loop's time of its last output. `round_trip_ms` is its best response
+    time without inference, which measures its distance.
     """
 
     url: str
@@ -110,11 +111,11 @@ class Upstream:
 
     @property
     def has_room(self) -> bool:
-        """Whether it can take another request now."""
+        """Whether the server has a free slot and is not leased."""
         return self.in_flight + self.ceded < self.slots and not self.is_leased
 
     def has_recently_failed(self, now: float) -> bool:
-        """Whether it failed recently, so that other servers are tried first."""
+        """Whether the server is in its backoff period after a failure."""
         return now < self.unavailable_until
 
     def failed(self, now: float) -> None:
@@ -138,7 +139,7 @@ class Upstream:
 
 
 class Answer:
-    """A successful answer, from its headers on. Always call `close`."""
+    """A model server's successful response, whose body is not read yet. Always call `close`."""
 
     def __init__(self, upstream: Upstream, response: Response) -> None:
         self._upstream = upstream
@@ -216,9 +217,8 @@ class Answer:
             raise self._broken("stream", error) from None
 
     def require_no_error(self, event: Mapping[str, Any], data: bytes) -> None:
-        """Raise UpstreamAnswered or UpstreamUnavailable if an event of the stream, given also as
-        its `data`, reports an error.
-        """
+        """Raise UpstreamAnswered or UpstreamUnavailable if a stream event reports an error. `event`
+        is the parsed form of `data`."""
         status = event_error(event)
         if status is None:
             return

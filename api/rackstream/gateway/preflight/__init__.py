@@ -1,1 +1,1 @@
-"""`rackstream gateway check`."""
+"""The checks that `rackstream gateway check` runs before a gateway starts."""

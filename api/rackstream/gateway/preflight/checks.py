@@ -58,7 +58,7 @@ class Setup:
 
 
 async def examine(setup: Setup) -> AsyncIterator[Finding]:
-    """Yield all findings, in the order in which problems should be solved."""
+    """Run all checks and yield their findings, in the order in which to fix problems."""
     client = chain.connect(setup.settings, setup.deployment)
     timeout = httpx.Timeout(_ANSWER_SECONDS, connect=setup.settings.connect_s)
     async with httpx.AsyncClient(timeout=timeout) as http:
@@ -113,7 +113,7 @@ async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]
 
 
 async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
-    """Show the smallest payments that are worth their gas."""
+    """Report the gas cost of collecting payments, and warn if the settings do not cover it."""
     if settings.coin_price_usd == 0:
         return good(
             "gas",

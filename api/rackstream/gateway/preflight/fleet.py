@@ -40,7 +40,7 @@ from rackstream.service.preflight.findings import Finding, bad, good, noted
 from rackstream.types import ClusterId
 
 SOON_SECONDS: Final = 7 * 86_400
-"""Quotes that end within this time should be renewed."""
+"""The check warns about quotes that expire within this time."""
 
 _LAST_DATE: Final = 253_402_300_799
 
@@ -92,7 +92,7 @@ async def _cluster(
 async def leases(
     fleet: Fleet, client: ChainClient, deployment: Deployment, now: int
 ) -> AsyncIterator[Finding]:
-    """Name the servers whose GPUs are leased, or may be."""
+    """Warn about servers whose GPUs are leased or may be leased."""
     monitor = LeaseMonitor(fleet, client, deployment)
     await monitor.refresh(now)
     for cluster_id in fleet.clusters:

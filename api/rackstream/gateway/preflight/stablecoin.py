@@ -19,7 +19,7 @@ _UNSUPPORTED: Final = (ContractReverted, UndecodableAnswer)
 
 
 class Dollars:
-    """Checks the stablecoin for one gateway's account."""
+    """Checks that the stablecoin can be transferred, and that the gateway can pay refunds."""
 
     def __init__(self, client: ChainClient, deployment: Deployment, account: Address) -> None:
         self._client = client
@@ -30,9 +30,8 @@ class Dollars:
         self._account = account
 
     async def examine(self, refund_day_usd6: int) -> AsyncIterator[Finding]:
-        """Check transfers and deposits, and the gateway's balance for refunds of up to
-        `refund_day_usd6` a day.
-        """
+        """Check that nothing is paused or blacklisted, and that the gateway's balance covers one
+        day's refunds."""
         try:
             yield await self._moving()
             async for finding in self._inflow():
@@ -42,7 +41,7 @@ class Dollars:
             yield bad("stablecoin", error.message)
 
     async def exact(self, clusters: Sequence[ClusterId]) -> AsyncIterator[Finding]:
-        """Check the address where each cluster gets x402 payments."""
+        """Check that the stablecoin supports x402, and that no cluster's address is blacklisted."""
         if not await self._takes_authorizations():
             yield noted(
                 "x402",
@@ -98,7 +97,7 @@ class Dollars:
         try:
             return await self._coin.is_blacklisted(address)
         except _UNSUPPORTED:
-            # The stablecoin's own step reports this.
+            # `_moving` reports that the stablecoin has no blacklist.
             return False
 
     async def _inflow(self) -> AsyncIterator[Finding]:
@@ -116,7 +115,7 @@ class Dollars:
             yield good("inflow", "deposits and income are not paused")
 
     async def _refunds(self, day_usd6: int) -> Finding:
-        """Check the balance for refunds of externally settled payments."""
+        """Check that the gateway can refund x402 payments that somebody else settled."""
         own = await self._coin.balance_of(self._account)
         has, limit = exact_dollars(own), exact_dollars(day_usd6)
         text = f"the gateway has {has} for refunds of at most {limit} a day"

@@ -18,7 +18,7 @@ _SUBJECT: Final = "weights"
 
 
 async def weights(fleet: Fleet, http: httpx.AsyncClient) -> AsyncIterator[Finding]:
-    """Compare each server's model with its statement, if it has one."""
+    """Check that each server has loaded the weights that the model's owner has stated."""
     for name, signed in fleet.statements.items():
         for served in fleet.models.get(name, ()):
             yield await _compared(http, served, signed.statement)
@@ -57,7 +57,7 @@ def _finding(where: str, what: str, reported: str, stated: list[str]) -> Finding
 async def _ask(
     http: httpx.AsyncClient, served: ServedModel, path: str, question: object = None
 ) -> Mapping[str, Any]:
-    """A server's answer; empty if it has none."""
+    """Query a model server, and return its JSON object. Returns an empty one on any failure."""
     url, headers = f"{served.upstream.url}{path}", dict(served.upstream.headers)
     try:
         if question is None:

@@ -45,11 +45,10 @@ _MAX_WAITING_NEW_PAYERS: Final = 256
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Accounts:
-    """The cached payers. `run` keeps them up to date with the chain.
+    """Caches payers' balances and channels. `run` keeps them in sync with the chain.
 
-    `credit_usd6` and `lock_above_usd6` apply to each payer; see `ledger.Payer`. A lock
-    counts once `confirmations` blocks follow its own. `owns` says whether this process
-    serves a payer.
+    `credit_usd6` and `lock_above_usd6` apply to each payer; see `ledger.Payer`. A lock counts after
+    `confirmations` blocks. `owns` says whether this process serves a payer.
     """
 
     client: ChainClient
@@ -76,7 +75,8 @@ class Accounts:
         self._last_read_at: float | None = None
 
     async def channel(self, payer: Address, key: Address) -> Channel:
-        """The channel of this session key. Raises Unavailable or ChainError."""
+        """Return a session key's channel, loading it on first use. Raises Unavailable or
+        ChainError."""
         self.require_recent_chain()
         known = self._channels.get((payer, key))
         if known is not None:
@@ -169,9 +169,10 @@ class Accounts:
             channel.spent_usd6 = stored.spent_usd6
 
     async def reload(self) -> None:
-        """Read the spent and promised amounts again from the database. Raises StoreUnavailable.
+        """Reload the channels' spent and promised amounts from the database.
 
-        A voucher that is not stored stays valid: its signature was checked.
+        A higher voucher in memory is kept, since its signature was checked. Raises
+        StoreUnavailable.
         """
         cached = dict(self._channels)
         stored = await self.store.channels(list(cached))
@@ -245,20 +246,21 @@ class Accounts:
         self._anchor, self._last_hash, self._events = anchor, block.hash, events
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Note that a channel's vouchers are now public, so that none of them can be used again."""
+        """Block all of a channel's vouchers from reuse, because a collection will publish them."""
         channel = self._channels.get((payer, key))
         if channel is not None:
             channel.forget_used()
 
     def forget_others(self) -> None:
-        """Drop the payers that this process no longer owns. They have no work in progress."""
+        """Evict the cached payers that now belong to other processes."""
         self._payers = {payer: cached for payer, cached in self._payers.items() if self.owns(payer)}
         self._channels = {
             at: cached for at, cached in self._channels.items() if at[0] in self._payers
         }
 
     def large_debts(self, now: int) -> dict[Address, dict[Address, int]]:
-        """The debts of payers who owe more than half of their credit, by payer and key."""
+        """Return the debts, by payer and key, of payers who have used over half their credit
+        limit."""
         debts = {
             payer.address: {channel.key: channel.owed_usd6(now) for channel in payer.channels}
             for payer in self._payers.values()
@@ -278,9 +280,7 @@ class Accounts:
         return len(locked), {kind: sum(state[kind] for state in states) for kind in LockState}
 
     def max_owed_usd6(self, now: int, excluding: Collection[tuple[Address, Address]]) -> int:
-        """The largest debt of a payer beyond its locks, in 10⁻⁶ dollars, without the excluded
-        channels.
-        """
+        """Return the largest unsecured debt of any payer, ignoring the channels in `excluding`."""
         return max(
             (
                 sum(

@@ -70,9 +70,8 @@ _MAX_CONCURRENT_READS: Final = 16
 
 @dataclass(frozen=True, slots=True)
 class Bill:
-    """A channel's entry in a batch: its voucher, the amount collected before, and the parts by
-    cluster and model in 10⁻⁶ dollars.
-    """
+    """One channel's entry in a collection. `collected_usd6` was collected earlier. `parts` splits
+    the amount now due by cluster and model."""
 
     voucher: Voucher
     collected_usd6: int
@@ -83,7 +82,8 @@ class Bill:
         return sum(amount for _, amount in self.parts)
 
     def packed(self, places: Mapping[Work, int]) -> bytes:
-        """Encode for the contract's `collect`."""
+        """Encode the bill for the contract's `collect`. `places` maps each work to its batch
+        index."""
         parts = [(places[work], amount) for work, amount in self.parts]
         if len(parts) == 1 and self.voucher.cumulative_usd6 == self.collected_usd6 + self.due_usd6:
             # If the voucher's whole amount is due, use the shorter and cheaper encoding.
@@ -91,7 +91,7 @@ class Bill:
         return pack_voucher(self.voucher, Split(self.collected_usd6, parts))
 
     def to_json(self) -> dict[str, Any]:
-        """The form that is stored with the batch, and read again when the batch is mined."""
+        """Serialise the bill for storage, so that it can be matched to the mined batch's event."""
         return {
             "payer": self.voucher.payer,
             "key": self.voucher.key,
@@ -103,7 +103,7 @@ class Bill:
 
 
 class Debtors(Protocol):
-    """The payers of all of the gateway's processes. `Accounts` describes the methods."""
+    """The collector's view of payers' debts, across all processes. See `Accounts`."""
 
     def max_owed_usd6(self, now: int, excluding: set[tuple[Address, Address]]) -> int: ...
 
@@ -190,7 +190,7 @@ class Collector:
         return {place for place, at in self._retry_at.items() if at > now}
 
     async def step(self) -> bool:
-        """Do one step. Returns whether there is nothing more to do now."""
+        """Form, send or confirm a batch. Returns True if there is nothing more to do now."""
         await self.sender.record_outcomes()
         batch = await self.store.open()
         if batch is None:
@@ -283,7 +283,8 @@ class Collector:
         return batch
 
     def _owing(self, dues: Iterable[Due]) -> dict[tuple[Address, Address], list[Due]]:
-        """The channels that owe enough for a voucher, except those that recently could not pay."""
+        """Group the dues by channel. Skip channels that owe too little or recently failed to
+        pay."""
         delayed = self._delayed()
         owing: dict[tuple[Address, Address], list[Due]] = {}
         for due in dues:
@@ -313,8 +314,9 @@ class Collector:
         return is_late or not self._at_risk.isdisjoint(channels)
 
     async def _check_risk(self, owing: Mapping[tuple[Address, Address], object]) -> None:
-        """Find the channels whose charges may soon not be collectable. Checked at intervals,
-        because channels of revoked keys are not cached.
+        """Update the set of channels whose charges may soon become uncollectable.
+
+        The check runs only at intervals, because uncached channels cost calls to the node.
         """
         loop, now = asyncio.get_running_loop(), self.clock.now()
         if loop.time() < self._risk_check_at:
@@ -337,7 +339,7 @@ class Collector:
     async def _payable(
         self, owing: Mapping[tuple[Address, Address], Sequence[Due]]
     ) -> dict[tuple[Address, Address], Bill]:
-        """The channels that can pay anything, in order, each with its bill."""
+        """Build the bills for the next batch. Channels that cannot pay are retried later."""
         candidates = without_collisions(owing)
         found: dict[tuple[Address, Address], Bill] = {}
         works: set[Work] = set()
@@ -470,8 +472,11 @@ def collected_amounts(
 def without_collisions(
     channels: Iterable[tuple[Address, Address]],
 ) -> list[tuple[Address, Address]]:
-    """Keep only one of the channels that look alike in VouchersCollected. The others wait for a
-    later batch. Such collisions can occur, because a payer can search for matching keys."""
+    """Keep one channel of each group that VouchersCollected cannot tell apart.
+
+    The event holds only 40 bits of each key, so a payer can create such collisions on purpose. The
+    dropped channels wait for a later batch.
+    """
     first: dict[int, tuple[Address, Address]] = {}
     for payer, key in channels:
         first.setdefault(_event_id(payer, key), (payer, key))

@@ -52,7 +52,7 @@ _ROOM_SHARE: Final = 4
 
 
 class LockState(StrEnum):
-    """The use of a part of a lock.
+    """The state of a portion of a payer's locked funds.
 
     OWED: served and not collected. HELD: reserved by requests in progress. UNUSED: free for more
     requests. UNCOUNTED: does not count as a lock, because it has too few confirmations, expires
@@ -67,11 +67,10 @@ class LockState(StrEnum):
 
 @dataclass(slots=True)
 class Payer:
-    """A payer's on-chain account and its channels here.
+    """A payer's on-chain balance and its channels at this gateway.
 
-    `credit_usd6` is the most that it may owe this gateway beyond its locks, since another gateway
-    could collect its balance first. `lock_above_usd6` is the most that one channel may owe without
-    a lock.
+    `credit_usd6` caps the payer's unsecured debt, since another gateway could collect the balance
+    first. `lock_above_usd6` is the most that one channel may owe without a lock.
     """
 
     address: Address
@@ -99,7 +98,7 @@ class Payer:
         )
 
     def uncovered_usd6(self, now: int) -> int:
-        """Spent or held amounts that no lock covers."""
+        """Return the total spent or held that is neither collected nor covered by a lock."""
         return sum(channel.uncovered_usd6(now) for channel in self.channels)
 
     def update(self, account: views.PayerAccount) -> None:
@@ -111,7 +110,7 @@ class Payer:
 
 @dataclass(slots=True)
 class Channel:
-    """One session key of a payer. `signature` is None until the first voucher."""
+    """The spending state of one payer's session key. `signature` is the highest voucher's."""
 
     payer: Payer
     key: Address
@@ -165,11 +164,10 @@ class Channel:
         self.confirmed_usd6 = min(state.locked_usd6, max(0, covered))
 
     def use_voucher(self, voucher: Voucher, max_usd6: int) -> None:
-        """Use a voucher with a verified signature for a request that costs at most `max_usd6`.
+        """Accept a verified voucher for a request that costs at most `max_usd6`.
 
-        Each amount is accepted once, as proof that the key's owner wants this request. Vouchers
-        become public when they are collected, and nobody else may spend what is left of them.
-        Raises VoucherTooLow.
+        Each amount is accepted only once. Collecting makes vouchers public, so a stranger could
+        otherwise replay one and spend its remainder. Raises VoucherTooLow.
         """
         amount = voucher.cumulative_usd6
         if amount <= self.used_above_usd6 or amount in self.used:
@@ -194,11 +192,11 @@ class Channel:
         self.used_above_usd6 = self.promised_usd6
 
     def needed_usd6(self, max_usd6: int) -> int:
-        """The amount that a new voucher needs for a request that costs at most `max_usd6`."""
+        """Return the cumulative amount that the next voucher needs to cover `max_usd6` more."""
         return max(self.spent_usd6 + self.held_usd6 + max_usd6, self.promised_usd6 + 1)
 
     def uncovered_usd6(self, now: int) -> int:
-        """Spent or held amounts that no lock covers."""
+        """Return the amount spent or held that is neither collected nor covered by a lock."""
         return max(
             0, self.spent_usd6 + self.held_usd6 - self.collected_usd6 - self._counted_lock_usd6(now)
         )
@@ -225,7 +223,7 @@ class Channel:
         return payer.requested_usd6 > 0 and is_due and left < payer.uncovered_usd6(now)
 
     def room_usd6(self, now: int) -> int:
-        """The most that the payer can pay for further requests, regardless of its vouchers."""
+        """Return how much this channel can still spend, given a high enough voucher."""
         outstanding = self.spent_usd6 + self.held_usd6 - self.collected_usd6
         locked_room = max(0, self._counted_lock_usd6(now) - outstanding)
         return min(
@@ -253,7 +251,8 @@ class Channel:
         return max(cost.least_usd6, most)
 
     def require_covered(self, max_usd6: int, now: int) -> None:
-        """Raise LockNeeded if a request for `max_usd6` would leave too much uncovered."""
+        """Raise LockNeeded if spending `max_usd6` more would exceed the debt allowed without a
+        lock."""
         total = self.spent_usd6 + self.held_usd6 + max_usd6
         trusted = self.payer.lock_above_usd6
         if total - self.collected_usd6 - self._counted_lock_usd6(now) <= trusted:
@@ -286,7 +285,7 @@ class Channel:
         )
 
     def locked_by_state(self, now: int) -> Mapping[LockState, int]:
-        """The locked amount by its use, in 10⁻⁶ dollars."""
+        """Split the locked amount into owed, held, unused and uncounted parts."""
         lock = self._counted_lock_usd6(now)
         owed = min(lock, max(0, self.spent_usd6 - self.collected_usd6))
         held = min(lock - owed, self.held_usd6)
@@ -298,7 +297,8 @@ class Channel:
         }
 
     def uncounted_usd6(self, now: int) -> int:
-        """The locked amount that does not count as a lock."""
+        """Return the locked amount that is unconfirmed or about to expire, and so secures
+        nothing."""
         return self.locked_usd6 - self._counted_lock_usd6(now)
 
     def _counted_lock_usd6(self, now: int) -> int:
@@ -337,7 +337,7 @@ class Channel:
         )
 
     def waits_for_collection(self, max_usd6: int, now: int) -> bool:
-        """Whether there would be room for a request once the payer's charges are collected."""
+        """Whether a request is blocked only by the credit limit, which a collection would free."""
         owed = sum(channel.owed_usd6(now) for channel in self.payer.channels)
         payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
         return max_usd6 <= replace(self, payer=payer).room_usd6(now)
@@ -364,7 +364,7 @@ class Channel:
 
 
 class Hold:
-    """The part of a channel's room that is reserved for one request.
+    """Reserves a request's maximum cost in a channel, until it is charged or released.
 
     Raises:
         VoucherTooLow: The voucher does not cover the request.

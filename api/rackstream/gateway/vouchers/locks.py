@@ -39,7 +39,7 @@ _POLL_SECONDS: Final = 0.3
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ChannelLocks:
-    """Makes the locks of one gateway. `run` is its loop."""
+    """Sends the transactions that lock payers' funds for this gateway. `run` is its loop."""
 
     client: ChainClient
     payments: InferencePayments
@@ -54,7 +54,7 @@ class ChannelLocks:
         self._changed = asyncio.Event()
 
     async def obtain(self, channel: Channel, lock: Lock, seconds: float = LOCK_SECONDS) -> None:
-        """Make a lock, and wait for its confirmations, for at most `seconds`.
+        """Queue a lock transaction, and wait up to `seconds` until it is confirmed.
 
         Raises:
             PaymentRefused: The contract rejects it.
@@ -78,7 +78,7 @@ class ChannelLocks:
             _log.warning("lock is not confirmed in time", payer=lock.payer, key=lock.key)
 
     def queued_payers(self) -> set[Address]:
-        """The payers whose locks are being made."""
+        """Return the payers with a queued lock."""
         return {payer for payer, _ in self._queue}
 
     def _queued_usd6(self, place: tuple[Address, Address]) -> int:
@@ -113,7 +113,7 @@ class ChannelLocks:
                 await asyncio.sleep(self.client.pace(_POLL_SECONDS, 1))
 
     async def step(self) -> None:
-        """Do one step for each queued lock."""
+        """Send each queued lock, or remove it from the queue once it is confirmed."""
         await self.sender.record_outcomes()
         for channel, lock in list(self._queue.values()):
             await self.accounts.refresh(lock.payer)

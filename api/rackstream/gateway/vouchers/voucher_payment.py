@@ -19,10 +19,10 @@ from rackstream.types import ClusterId
 
 
 class VoucherPayment:
-    """A payment from a channel.
+    """Pays for one request from a payment channel, by voucher or API key.
 
-    `signer` is the session key of an API key; None for a voucher. `client_lock` is the consent to a
-    lock that came with the voucher; `receipt_id` is random by default.
+    `signer` is the API key's session key, or None for a voucher. `client_lock` is the payer's
+    signed consent to lock funds, if the voucher came with one. `receipt_id` is random by default.
     """
 
     def __init__(
@@ -93,7 +93,7 @@ class VoucherPayment:
         """Do nothing: the session key and the lock outlast every answer."""
 
     async def begin(self, work: Work) -> None:
-        """Do nothing: a channel payment needs no settlement."""
+        """Remember the cluster and model to charge. A channel payment needs no settlement."""
         self._work = work
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:
@@ -118,7 +118,7 @@ class VoucherPayment:
         )
 
     def _sign_voucher(self, signer: Signer) -> None:
-        """Sign a voucher for the charge, on top of what the customer's own vouchers cover."""
+        """Sign a voucher for the channel's spending, plus what voucher-paid requests still hold."""
         channel = self._channel
         needed = channel.spent_usd6 + channel.held_by_vouchers_usd6
         if needed > channel.promised_usd6:

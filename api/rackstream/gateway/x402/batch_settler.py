@@ -175,7 +175,7 @@ class BatchSettler:
                 return
 
     async def step(self) -> bool:
-        """Do one step. Returns whether there is nothing more to do."""
+        """Advance the open batches and form new ones. Returns True if no batch remains open."""
         await self.reservations.flush()
         await self.sender.record_outcomes()
         self._is_sending = await self._follow()
@@ -266,7 +266,7 @@ class BatchSettler:
         return await self.client.block(max(newest.number - depth, 0)) if depth else newest
 
     async def _mined(self, batch: Batch) -> Receipt | None:
-        """The transaction that settled the batch. If several were mined, the others had no
+        """Return the mined transaction that settled the batch, or None. Duplicates have no
         effect."""
         idle = None
         for transaction in await self.transactions.of(batch.purpose):
@@ -279,8 +279,8 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Close a batch that no longer needs a transaction, although none of the gateway's
-        transactions for it was mined. Return whether the batch was closed."""
+        """Close a batch that was never mined, if it has become unnecessary. Return whether it was
+        closed. This happens if its payments expired, or somebody else settled or allocated them."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):
@@ -360,8 +360,8 @@ class BatchSettler:
         self._notify()
 
     async def _find_outcome(self, payment: AcceptedPayment, confirmed: Block) -> _Outcome | None:
-        """The outcome of a payment that this gateway has not settled; None if it can still be
-        settled."""
+        """Find out whether a payment expired, was cancelled or was settled by somebody else.
+        Returns None if the gateway can still settle it."""
         authorization = payment.authorization
         if not await self.stablecoin.is_used(
             authorization.payer, authorization.nonce, block=confirmed.number
@@ -413,5 +413,5 @@ def _unused(payment: AcceptedPayment) -> int:
 
 
 def _leaves(payments: Sequence[AcceptedPayment]) -> list[Digest]:
-    """The hashes of the receipts that report the usage."""
+    """Return the payments' receipt hashes, which are the batch's Merkle leaves."""
     return [payment.receipt_hash for payment in payments if payment.receipt_hash is not None]

@@ -69,7 +69,7 @@ because each failure costs gas.
 """
 
 TIMEOUT_SECONDS: Final = 720
-"""The validity that offers ask for: the longest answer, and two minutes to settle it."""
+"""How long offers ask a payment to stay valid: the longest answer, plus two minutes to settle."""
 
 SETTLE_SECONDS: Final = 20.0
 """The time to wait for a settlement before reporting it as pending."""
@@ -115,7 +115,7 @@ class ExactScheme:
         return network_of(self.domain.chain_id)
 
     def offer(self, cluster_id: ClusterId, max_usd6: int) -> Offer:
-        """Offer a payment to the cluster for a request that costs at most `max_usd6`."""
+        """Build an x402 offer to pay `max_usd6` to the cluster."""
         return Offer(
             EXACT_SCHEME,
             self.network,
@@ -129,7 +129,7 @@ class ExactScheme:
     # -- verifying --------------------------------------------------------------------------------
 
     async def verify(self, payment: Payment, offer: Offer) -> ExactPayment:
-        """Verify a payment against an offer, and that it could be settled now.
+        """Check that a payment matches the offer and could be settled now.
 
         Raises:
             PaymentRefused: With x402's reason.
@@ -356,9 +356,8 @@ class ExactScheme:
         return taken
 
     async def _require_reliable(self, payer: Address, now_ms: int) -> None:
-        """Reject the payer after a recent failure on chain. A contract account can pass the
-        simulation and still fail the settlement.
-        """
+        """Reject a payer whose payment recently failed on chain. Simulation alone is no defence,
+        because a contract account can pass it and still fail the settlement."""
         for failed in await self.store.failed(payer, now_ms - REJECT_MS):
             if failed.reason in (NOT_MOVED, CANCELLED):
                 again_at = (failed.taken_at_ms + REJECT_MS) // 1_000 + 1
@@ -371,7 +370,7 @@ class ExactScheme:
                 )
 
     def release(self, authorization: Authorization, *, has_output: bool) -> None:
-        """End the reservation. `has_output` says whether any output was sent for the payment."""
+        """Release a payment's reservation. `has_output` says whether any of the answer was sent."""
         self.reservations.release(authorization, has_output=has_output)
         self.batch_settler.wake()
 
@@ -437,7 +436,7 @@ class ExactScheme:
         return await self.batch_settler.outcome(authorization, seconds)
 
     def response_for(self, known: AcceptedPayment) -> PaymentResponse:
-        """A payment's state for the payer. x402 requires a hash for pending payments."""
+        """Build the x402 response that tells the payer whether the payment has settled."""
         waiting = _NOT_SENT if known.tx_hash is None else PENDING
         reason = known.reason if known.state is PaymentState.FAILED else waiting
         return PaymentResponse(
@@ -456,7 +455,7 @@ class ExactScheme:
         )
 
     def add_cluster(self, cluster_id: ClusterId, pay_to: Address) -> None:
-        """Accept payments for another cluster, at its `X402Settler.pay_to`."""
+        """Start accepting payments for a cluster at the address `pay_to`."""
         self.pay_to[cluster_id] = pay_to
         self._cluster_of[pay_to] = cluster_id
 

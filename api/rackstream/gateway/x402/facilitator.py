@@ -27,9 +27,8 @@ MAX_BODY_BYTES: Final = 64 * 1024
 
 @dataclass(eq=False, repr=False)
 class Facilitator:
-    """A facilitator for the scheme `exact`. `payees` are accepted besides this gateway's clusters.
-    Payments below `min_usd6` are rejected.
-    """
+    """Verifies and settles x402 `exact` payments for other servers. A payment must go to one of
+    this gateway's clusters or to `payees`, and be at least `min_usd6`."""
 
     exact: ExactScheme
     payees: frozenset[Address]
@@ -49,7 +48,8 @@ class Facilitator:
         }
 
     async def verify(self, body: bytes) -> dict[str, Any]:
-        """Whether a payment could be settled now. Raises Unavailable."""
+        """Check that a payment could be settled now, and return x402's verdict. Raises
+        Unavailable."""
         payer = None
         try:
             payment, offer = self._parse(body)
@@ -96,7 +96,7 @@ class Facilitator:
 
 
 def facilitator_routes(facilitator: Callable[[], Facilitator]) -> APIRouter:
-    """The three endpoints. `facilitator` is called for each request."""
+    """Build the routes `/supported`, `/verify` and `/settle`."""
     routes = APIRouter(tags=["facilitator"], responses=problems(429))
 
     @routes.get("/supported", summary="List supported kinds of payment")
@@ -105,7 +105,7 @@ def facilitator_routes(facilitator: Callable[[], Facilitator]) -> APIRouter:
 
     @routes.post("/verify", summary="Verify a payment")
     async def verify(request: Request) -> JSONResponse:
-        # A verified payment need not be settled.
+        # Rate-limited, because verifying earns the gateway nothing.
         mark_unpaid(request)
         return JSONResponse(await facilitator().verify(await _body(request)))
 

@@ -25,7 +25,7 @@ INSUFFICIENT: Final = "invalid_exact_evm_insufficient_balance"
 
 
 def wallet_too_low(needed_usd6: int, balance_usd6: int) -> PaymentRefused:
-    """The refusal for a wallet that cannot cover its unsettled payments, including the new one."""
+    """Build the error for a wallet whose balance does not cover its unsettled payments."""
     return PaymentRefused(
         INSUFFICIENT,
         f"the wallet has {exact_dollars(balance_usd6)}, but its unsettled payments need"
@@ -36,7 +36,7 @@ def wallet_too_low(needed_usd6: int, balance_usd6: int) -> PaymentRefused:
 
 
 class PaymentReservations:
-    """The reservations of one gateway. Only one of its processes makes them."""
+    """Ensures that each x402 payment serves one request. Only the leader process reserves."""
 
     def __init__(self, store: ExactPaymentStore, journal: JournalStore) -> None:
         self._store = store

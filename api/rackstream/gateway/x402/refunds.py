@@ -161,7 +161,7 @@ class RefundSender:
         return balance >= amount_usd6
 
     def _log_waiting(self, what: str, needed_usd6: int, limit_usd6: int) -> None:
-        """Log a reason once, not at every check."""
+        """Log why refunds are delayed, unless the same reason was logged last time."""
         if self._waiting_for != what:
             _log.warning("refund is delayed", exceeds=what, needed=needed_usd6, limit=limit_usd6)
         self._waiting_for = what
@@ -173,9 +173,7 @@ class RefundSender:
         return await self.stablecoin.is_used(self.signer.address, nonce, block=block)
 
     async def _paid_in(self, refund: Refund, confirmed: int) -> Digest | None:
-        """The transaction that paid the refund, whoever sent it; None until it has enough
-        confirmations.
-        """
+        """Return the confirmed transaction that paid the refund, whoever sent it, or None."""
         if not await self._is_used(refund, confirmed):
             return None
         for transaction in await self.transactions.of(refund.purpose):

@@ -47,7 +47,7 @@ class PaymentUnsettled(PaymentRefused):
 
 
 class X402Payment:
-    """A payment that was accepted for one request."""
+    """Pays for one request with an accepted x402 payment."""
 
     def __init__(
         self, exact: ExactScheme, payment: AcceptedPayment, receipt_writer: ReceiptWriter

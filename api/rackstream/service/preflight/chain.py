@@ -52,9 +52,8 @@ async def now(settings: FollowerSettings, client: ChainClient | None) -> int:
 
 
 async def nodes(client: ChainClient, prefix: str) -> AsyncIterator[Finding]:
-    """Check that each node answers, is on the right chain, and has the newest blocks. `prefix`
-    begins the names of the service's settings.
-    """
+    """Check that each node answers, is on the right chain, and has the newest blocks. `prefix` is
+    the service's environment variable prefix, for use in advice."""
     try:
         await client.connect()
         is_one_usable = True
@@ -73,7 +72,7 @@ async def nodes(client: ChainClient, prefix: str) -> AsyncIterator[Finding]:
 
 
 async def deployed(client: ChainClient, deployment: Deployment) -> AsyncIterator[Finding]:
-    """Check the contracts and their events."""
+    """Check that the contracts are deployed, and that the nodes have their events."""
     try:
         for check in (contracts, events):
             async for finding in check(client, deployment):
@@ -157,8 +156,8 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
 
 
 async def blocks(client: ChainClient, confirmations: int | None, prefix: str) -> Finding:
-    """Report the block time and the block counts derived from it. Check that the node has the state
-    of the newest confirmed block."""
+    """Report the block time and the confirmations needed. Check that the node can still read the
+    state at that depth."""
     block_time, depth = await client.block_time(), await depth_of(client, confirmations)
     if client.chain_id == LOCAL_CHAIN_ID:
         return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
@@ -183,7 +182,7 @@ async def blocks(client: ChainClient, confirmations: int | None, prefix: str) ->
 
 
 async def signing(contract: Contract, own: Eip712Domain) -> Finding:
-    """Check that the contract expects the signatures that this version makes."""
+    """Check that the contract's EIP-712 domain equals `own`, which this release signs with."""
     _, name, version, chain_id, verifying, _, _ = await contract.read_all("eip712Domain")
     if (name, version, chain_id, Address(verifying)) == (
         own.name,

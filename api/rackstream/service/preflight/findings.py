@@ -1,4 +1,4 @@
-"""Findings of the checks, each printed as one line that includes the solution of a problem."""
+"""The results of preflight checks, and how they are printed."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One result. `subject` is one or two words, the same for all findings on a topic.
-    `remedy` is a problem's solution, unless `text` has it."""
+    """The result of one preflight check. `subject` names its topic in a word or two. `remedy` says
+    how to fix a problem, unless `text` already does."""
 
     verdict: Verdict
     subject: str
@@ -47,7 +47,7 @@ def noted(subject: str, text: str) -> Finding:
 async def run_steps(
     steps: Mapping[str, Callable[[], Awaitable[Finding]]],
 ) -> AsyncIterator[Finding]:
-    """Run all steps, by subject. A step that fails becomes a finding, and the next one runs."""
+    """Run each check in `steps` and yield its finding. A check that raises yields a bad finding."""
     for subject, step in steps.items():
         try:
             yield await step()
@@ -68,7 +68,7 @@ async def report(findings: AsyncIterator[Finding]) -> int:
 
 
 def report_invalid_settings(error: ConfigurationError) -> int:
-    """Print the problems of invalid settings, which prevent all other checks."""
+    """Print each invalid setting as a finding, and return the exit status 1."""
     problems = error.value if isinstance(error.value, list) else [error.message]
     for problem in problems:
         print(bad("settings", str(problem)))

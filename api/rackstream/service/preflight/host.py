@@ -28,7 +28,7 @@ from rackstream.types import Address
 
 
 async def running_account(http: httpx.AsyncClient, url: str, service: str) -> Address | None:
-    """The account of the service that answers at a URL; None if no such service answers."""
+    """Ask the service at `url` for its account address. Returns None if it does not answer."""
     try:
         answer = parse_json((await http.get(f"{url}/readyz")).content, "answer")
     except (httpx.HTTPError, httpx.InvalidURL, Malformed):
@@ -40,7 +40,8 @@ async def running_account(http: httpx.AsyncClient, url: str, service: str) -> Ad
 async def port(
     http: httpx.AsyncClient, settings: ServiceSettings, account: Address, service: str
 ) -> tuple[bool, Finding]:
-    """Check the port. Return whether this account's service already runs there, and the finding."""
+    """Check that the port is free. Also return whether this same service is already running on
+    it."""
     host, number = settings.host, settings.port
     address = f"[{host}]:{number}" if ":" in host else f"{host}:{number}"
     try:
@@ -133,7 +134,7 @@ def database_state(
 
 @asynccontextmanager
 async def _sent_transactions(database_url: str | None) -> AsyncIterator[TransactionStore | None]:
-    """The service's transactions so far; None if its database cannot be read now."""
+    """Open the store of the service's sent transactions. Yields None if it cannot be read."""
     if database_url is None:
         yield None
         return

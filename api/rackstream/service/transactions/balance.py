@@ -30,7 +30,7 @@ from rackstream.types import Address
 _log = structlog.get_logger(__name__)
 
 LOW_DAYS: Final = 3
-"""An account that lasts for fewer days needs coins. Alert rules have the same limit."""
+"""A balance that lasts fewer days than this is low. The alert rules use the same limit."""
 
 _REFILL_DAYS: Final = 30
 
@@ -58,13 +58,15 @@ class PlannedDay:
 
 
 def planned(transactions: int, gas_each: int, bytes_each: int) -> GasUse:
-    """Plan these transactions. Their sample data is random, the worst case for compression."""
+    """Estimate the gas use of a number of similar transactions. Their calldata is assumed to be
+    incompressible, which is the worst case for L1 fees."""
     return GasUse(transactions, transactions * gas_each, shake_128(b"").digest(bytes_each))
 
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """An account's balance, and what the next day costs. `basis` says how that is known."""
+    """An account's balance and its estimated daily gas cost. `basis` names the estimate's
+    source."""
 
     account: Address
     balance_wei: int
@@ -148,7 +150,8 @@ def _count(uses: Iterable[GasUse]) -> int:
 async def watch_balance(
     forecaster: BalanceForecaster, clock: Clock, metrics: SendingMetrics
 ) -> None:
-    """Keep the metric and `failure` up to date until cancelled, and warn of a low balance."""
+    """Monitor the account's balance until cancelled. Export how long it lasts, warn if it is low,
+    and set `forecaster.failure` if it is nearly empty."""
     was_low, forecast, renew_at = False, None, 0.0
     client, loop = forecaster.client, asyncio.get_running_loop()
     while True:

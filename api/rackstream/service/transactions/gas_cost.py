@@ -21,10 +21,10 @@ async def gas_price(client: ChainClient) -> int:
 
 
 class GasCost:
-    """The cost of transactions at the last known prices. `refresh` reads the prices."""
+    """Converts gas and calldata into dollars, at the prices that `refresh` last read."""
 
     def __init__(self, client: ChainClient, coin_usd: int) -> None:
-        """Set `coin_usd`, the dollar price of the chain's coin. 0 means that gas is free."""
+        """`coin_usd` is the dollar price of the chain's native coin. With 0, gas counts as free."""
         self._client = client
         self._coin_usd = coin_usd
         self._wei_per_gas = 0

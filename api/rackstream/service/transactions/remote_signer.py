@@ -51,7 +51,7 @@ _TYPED_DATA_METHODS: Final = (_STRING_METHOD, "eth_signTypedData_v4")
 
 
 class SignerUnavailable(Unavailable):
-    """The signer does not answer. The message has only its host: the URL may contain a password."""
+    """The remote signer does not answer. The message omits its URL, which may hold a password."""
 
     code = "signer-unavailable"
 
@@ -60,7 +60,7 @@ class SignerUnavailable(Unavailable):
 
 
 class SignerRefused(Unavailable):
-    """The signer refused. This is temporary: its operator may allow the signature at any time."""
+    """The remote signer refused to sign. It is retried, since its operator may yet allow it."""
 
     code = "signer-refused"
 
@@ -70,7 +70,7 @@ class SignerRefused(Unavailable):
 
 
 class SignerUntrue(Unavailable):
-    """The signer's answer does not match the request. The signature is requested again."""
+    """The remote signer returned a wrong signature or transaction. The request is retried."""
 
     code = "signer-untrue"
 
@@ -81,7 +81,7 @@ class SignerUntrue(Unavailable):
 
 
 class RemoteSigner:
-    """The account `address` at the signer `url`, as a SigningAccount."""
+    """Signs messages and transactions for `address` by calling a remote signing service."""
 
     def __init__(
         self,
@@ -232,7 +232,7 @@ class RemoteSigner:
 
 
 def _tls(certificate_file: Path | None) -> ssl.SSLContext:
-    """The default settings for TLS, with a client certificate."""
+    """Build the TLS context, with the client certificate if given. Raises KeyRefused."""
     if certificate_file is None:
         return tls_context()
     context = httpx.create_ssl_context()

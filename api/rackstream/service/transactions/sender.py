@@ -44,7 +44,7 @@ from rackstream.types import Address, Digest
 _log = structlog.get_logger(__name__)
 
 REPLACE_SECONDS: Final = 60.0
-"""A transaction is replaced after a node has kept or rejected it for this long."""
+"""A transaction is replaced after it has been pending or rejected for this long."""
 
 RESEND_SECONDS: Final = 2.0
 """Interval for sending a waiting transaction again."""
@@ -67,17 +67,16 @@ class Call:
     to: Address
     data: bytes
     is_once: bool = False
-    """Set if repeating the call would repeat its effect. It is then re-signed only after
-    failure."""
+    """Set for calls that are not idempotent. Such a call is signed again only after it has
+    failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """The transaction with the next nonce, and the node's response to it. Times are by the event
-    loop's clock.
+    """The state of the transaction that is waiting to be mined. Times are the event loop's.
 
-    `refusal` is None if the node has the transaction in its pool. `since` is when the node began to
-    keep or to reject it; infinity before its first response.
+    `refusal` is the node's reason for rejecting it, or None if it is in the node's pool. `since` is
+    when that state began, or infinity before the node's first response.
     """
 
     hash: Digest
@@ -88,10 +87,10 @@ class _Waiting:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Sender:
-    """The only sender of an account's transactions.
+    """Signs, stores and sends an account's transactions, one at a time, until they are mined.
 
-    `max_fee_per_gas` is in wei; at higher prices, transactions wait. `turn` returns a lock shared
-    with other processes' senders. `on_unpaid` is called if the account lacks coins.
+    Transactions wait while gas costs more than `max_fee_per_gas` wei. `turn` returns a lock shared
+    with other processes' senders. `on_unpaid` is called if the account cannot pay for gas.
     """
 
     account: SigningAccount
@@ -108,7 +107,8 @@ class Sender:
         self._step_lock = asyncio.Lock()
 
     async def advance(self, call: Call) -> None:
-        """Take one step towards having the call mined. Concurrent callers take turns."""
+        """Sign, resend or replace the call's transaction, as needed. Call again until it is
+        mined."""
         async with self._step_lock, self.turn():
             await self._step(call)
 
@@ -149,10 +149,10 @@ class Sender:
         return last is not None and last >= await self.client.settled_nonce(self.account.address)
 
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
-        """The last transaction sent with this nonce, or after a restart the last one stored.
+        """Pick the current transaction among those signed with one nonce.
 
-        The two can differ, because signing again at an earlier price reproduces an earlier
-        transaction.
+        This is the last one sent, or after a restart the last one stored. The two can differ,
+        because signing again at an earlier price reproduces an earlier transaction.
         """
         waiting = self._waiting
         return next((tx for tx in signed if waiting and tx.hash == waiting.hash), signed[-1])
@@ -169,9 +169,7 @@ class Sender:
                 await self._record_outcome(transaction)
 
     async def refresh_outcomes(self, purpose: str) -> None:
-        """Check the recorded outcomes of a purpose again: a reorganisation may have removed their
-        blocks.
-        """
+        """Recheck the outcomes of all transactions for `purpose`, in case of a reorganisation."""
         for transaction in await self.store.of(purpose):
             await self._record_outcome(transaction)
 
@@ -228,9 +226,8 @@ class Sender:
     async def _replace(
         self, call: Call, waiting: StoredTransaction, refusal: Refusal | None
     ) -> None:
-        """Replace a transaction. `refusal` is the node's last response to it; None if it is in the
-        node's pool.
-        """
+        """Replace a stuck transaction with one for `call`. `refusal` is the node's reason for
+        rejecting the old one, or None if it is in the pool."""
         fees = await self._fees_within_limit(call)
         must_pay_more = refusal in (None, Refusal.REPLACEMENT_UNDERPRICED)
         if fees is not None and must_pay_more:
@@ -315,5 +312,5 @@ class Sender:
 
 
 def _replacement_fee(before: int, now: int) -> int:
-    """The lowest fee that a node accepts for a replacement, at least the current price."""
+    """Return the fee for a replacement: a quarter above `before`, and at least the price `now`."""
     return max(-(-before * _REPLACEMENT_NUMERATOR // _REPLACEMENT_DENOMINATOR), now)

@@ -12,10 +12,10 @@ from rackstream.types import Address, Signature
 
 
 class SigningAccount(Protocol):
-    """An account and access to its key.
+    """An account that can sign, with a local key or through a remote signer.
 
-    Signing can raise Unavailable; it is safe to try again. `failure` is the reason of the last
-    failure; None if there is none. `place` describes where the key is, without secrets.
+    Signing can raise Unavailable; it is safe to try again. `failure` is the current error, if any.
+    `place` describes where the key is, without secrets.
     """
 
     @property
@@ -28,10 +28,10 @@ class SigningAccount(Protocol):
     def failure(self) -> Unavailable | None: ...
 
     async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
-        """Sign a typed message. v is 27 or 28, and s is in the lower half.
+        """Sign an EIP-712 message. In the signature, v is 27 or 28, and s is in the lower half.
 
-        The outcome changes `failure` only if it `affects_health`: a signer may refuse messages that
-        strangers ask for, and still sign all that the service needs.
+        Pass `affects_health=False` for messages that strangers request, so that a refusal does not
+        mark the signer as failing.
         """
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
@@ -45,7 +45,7 @@ class SigningAccount(Protocol):
 
 
 class LocalSigner:
-    """A key in this process, which is always available."""
+    """Signs with a private key that is held in this process."""
 
     place = "this process"
     failure: Unavailable | None = None
@@ -55,11 +55,9 @@ class LocalSigner:
         self.address = signer.address
 
     async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
-        """Deterministic: the same message gives the same signature."""
         return self._signer.sign(message.digest)
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
-        """Deterministic: the same transaction gives the same bytes."""
         return sign_transaction(self._signer, transaction)
 
     async def check(self) -> None:

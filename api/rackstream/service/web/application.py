@@ -23,7 +23,7 @@ Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]
 def running(
     run: Callable[[], Awaitable[None]], on_failure: Callable[[BaseException], None]
 ) -> Lifespan:
-    """Run `run` for as long as the application is up.
+    """Create a FastAPI lifespan that runs `run` in the background until shutdown.
 
     `on_failure` is called if `run` ends with an error; the process should then exit.
     """
@@ -99,7 +99,7 @@ def add_routes(app: FastAPI, router: APIRouter) -> None:
 
 
 def _add_definitions(app: FastAPI, definitions: Mapping[str, Any]) -> None:
-    """Add schemas to the OpenAPI document that no endpoint returns as a model."""
+    """Add extra schemas to the OpenAPI document. FastAPI includes only the endpoints' models."""
     generate = app.openapi
 
     @cache

@@ -22,7 +22,7 @@ class Specification(Model):
 
 
 class Meters(Model):
-    """On-chain totals since the cluster went live."""
+    """A cluster's cumulative energy and GPU time since it went live, as recorded on chain."""
 
     epoch: int = Field(description="Last final epoch; 0 if there is none.")
     energy_wh: BigInteger

@@ -15,9 +15,8 @@ Endpoints = Mapping[str, Callable[[Request], Awaitable[Response]]]
 
 
 def post_directly(app: FastAPI, endpoints: Endpoints) -> None:
-    """Call these endpoints of the application directly. Its middleware and its handlers of errors
-    still apply.
-    """
+    """Serve POST requests to these endpoints without FastAPI's routing, which is slow. Middleware
+    and error handlers still apply."""
     app.user_middleware.append(Middleware(_DirectRoutes, endpoints))
 
 
@@ -60,7 +59,6 @@ class _DirectRoutes:
             if kind is Exception:
                 raise
             response = await handlers[kind](request, error)
-            # Clear the traceback: an error that is raised again for each request would collect
-            # them.
+            # Clear the traceback. It would keep growing if one error object is raised repeatedly.
             error.__traceback__ = None
         await response(scope, receive, send)

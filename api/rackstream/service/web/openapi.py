@@ -15,9 +15,8 @@ from rackstream.service.web.problems import MEDIA_TYPE
 
 
 class ProblemModel(Model):
-    """An RFC 9457 problem document. `code` is stable; `value` is the invalid value, and `limit` is
-    what it violated.
-    """
+    """An error, as an RFC 9457 problem document. `code` is a stable identifier. `value` is the
+    rejected value, and `limit` is the limit that it broke."""
 
     model_config = ConfigDict(extra="allow")
 

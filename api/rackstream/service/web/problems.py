@@ -149,7 +149,7 @@ def problem_members(error: RackstreamError) -> dict[str, object]:
 
 
 async def rackstream_error(request: Request, error: Exception) -> Response:
-    """The problem document for a RackstreamError."""
+    """Convert a RackstreamError to a problem response, with headers that say whether to retry."""
     assert isinstance(error, RackstreamError)
     status = status_of(error)
     extra: dict[str, object] = {"value": error.value, "limit": error.limit}
@@ -198,7 +198,8 @@ async def _http(request: Request, error: Exception) -> Response:
 
 
 def _unknown_path(request: Request) -> str:
-    """Name the path that was probably meant. Most often, the client's base URL lacks `/v1`."""
+    """Build a 404 message that suggests the likely path. Often the client's base URL lacks
+    `/v1`."""
     path = request.url.path
     known = [route for route in request.app.openapi()["paths"] if route.startswith("/v1/")]
     parts = path.strip("/").split("/")[-3:]
@@ -211,7 +212,7 @@ def _unknown_path(request: Request) -> str:
 
 
 async def internal_error(request: Request, error: Exception) -> Response:
-    """Log an unexpected error. The response does not contain its message."""
+    """Log an unexpected error and answer 500, without revealing the error's message."""
     _log.error("internal error", path=request.url.path, exc_info=error)
     request_id = request.scope.get("request_id")
     return problem(

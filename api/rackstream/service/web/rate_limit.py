@@ -39,12 +39,12 @@ _MAX_CLIENTS: Final = 10_000
 
 
 def mark_unpaid(request: Request) -> None:
-    """Count this request against the allowance, although its response is not an error."""
+    """Count this request against the client's rate limit, even though it succeeds."""
     request.scope[_UNPAID] = True
 
 
 class Allowance:
-    """Each client IP's allowance: `per_second` requests, saved up for at most BURST_SECONDS."""
+    """A rate limiter per client: `per_second` requests, with bursts of BURST_SECONDS' worth."""
 
     def __init__(self, per_second: int, now: Callable[[], float] = time.monotonic) -> None:
         self._step = 1 / per_second
@@ -76,9 +76,8 @@ class Allowance:
 
 
 class RateLimit:
-    """Middleware that counts responses with a client error (4xx), and requests marked by
-    `mark_unpaid`.
-    """
+    """Middleware that answers 429 to clients with too many unpaid requests. It counts 4xx
+    responses, and requests marked by `mark_unpaid`."""
 
     def __init__(
         self,
@@ -133,7 +132,7 @@ def _too_many_requests(scope: Scope, error: RateLimited) -> ASGIApp:
 
 
 def client_ip(scope: Scope) -> str:
-    """The client IP that a request counts for."""
+    """Return the IP address to rate-limit a request by. IPv6 addresses are grouped by /64."""
     return _counted_ip(scope["client"][0] if scope.get("client") else "")
 
 

@@ -64,9 +64,8 @@ def configure(level: str, **always: object) -> None:
 
 
 class RequestLog:
-    """Assigns each request an id, or uses the client's, and logs the response's status. An
-    unexpected error becomes a response here, made by `on_error`.
-    """
+    """Middleware that gives each request an id and logs its status. `on_error` turns an unexpected
+    exception into a response."""
 
     def __init__(
         self,

@@ -32,8 +32,8 @@ _log = structlog.get_logger(__name__)
 PATIENCE_SECONDS: Final = 30.0
 
 _IDLE_PART: Final = 5 / 6
-"""An idle connection is closed after this fraction of the time limit. HTTP clients close idle
-connections much sooner, after 5 s, so a new request rarely meets a closing connection."""
+"""An idle connection is closed after this fraction of the request timeout. Clients close theirs
+much sooner, so a new request rarely hits a connection that is closing."""
 
 CLOSED: Final = "rackstream_closed"
 """The ASGI scope's key for a future that completes when the connection closes."""
@@ -50,16 +50,16 @@ class Upgraded(Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None: ...
 
     async def run(self) -> None:
-        """Return when the connection has ended."""
+        """Run the protocol until the connection ends."""
 
     def shutdown(self) -> None:
-        """The server stops: end the connection soon."""
+        """Ask the protocol to end its connection soon, because the server is stopping."""
 
 
 def disconnected(request: Request) -> Awaitable[None]:
-    """Return a future that is done when the client disconnects. Read the body first.
+    """Return a future that completes when the client disconnects. Read the request's body first.
 
-    The future belongs to the connection, and must not be cancelled. It saves a task per request.
+    Do not cancel the future: all requests on the connection share it.
     """
     closed: asyncio.Future[None] | None = request.scope.get(CLOSED)
     return _receive_until_disconnected(request) if closed is None else closed
@@ -229,7 +229,7 @@ OnFailure = Callable[[BaseException], None]
 
 
 class _Server(uvicorn.Server):
-    """Calls `on_stop` before it waits for the answers that are still being sent."""
+    """A Uvicorn server that calls `on_stop` at shutdown, before it waits for open responses."""
 
     def __init__(self, config: uvicorn.Config, on_stop: Callable[[], None]) -> None:
         super().__init__(config)

@@ -1,1 +1,1 @@
-"""Onboarding of investors: their applications, and their sponsored gas."""
+"""Stores investors' applications for admission, and the gas that the platform pays for them."""

@@ -23,8 +23,8 @@ if that cannot happen."""
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """An application, signed by `wallet`, to admit or pay `recipient`. The recipient can be another
-    address: a loan wallet. Approval sets `investor_id` and the attestation fields after it."""
+    """An application for admission or test dollars, signed by `wallet`. `recipient` is the same
+    address, or the applicant's loan wallet. Approval fills in the attestation fields."""
 
     code: str
     kind: Kind

@@ -19,13 +19,14 @@ from rackstream.store.tables.admissions import gas_charges, gas_tickets
 _TICKET_SECONDS: Final = 1_800
 
 _WALLETS_A_VISITOR: Final = 3
-"""The most wallets that one visitor may request gas for. Requests are unsigned, so without a limit
-one visitor could use up every wallet's budget."""
+"""One IP address may spend this many wallets' daily budgets. Requests are unsigned, so without a
+limit one visitor could use up every wallet's budget."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ticket:
-    """The `calls` that a page has planned for `wallet`. `visitor` is a hash of its IP address."""
+    """Permission for `wallet` to make `calls` with sponsored gas. `visitor` is a hashed IP
+    address."""
 
     wallet: bytes
     visitor: bytes
@@ -33,14 +34,16 @@ class Ticket:
 
 
 class SponsoredGas:
-    """Enforces the 24-hour budgets `wallet_wei` and `day_wei`. `now` is always a Unix second."""
+    """Issues tickets for sponsored gas, and limits its cost per wallet and in total over 24
+    hours."""
 
     def __init__(self, database_url: str, wallet_wei: int, day_wei: int) -> None:
         self.database = Database(database_url)
         self._wallet_wei, self._day_wei = wallet_wei, day_wei
 
     async def issue(self, ticket: Ticket, now: int, needed_wei: int) -> str:
-        """Store a ticket and return its id. Raises NotAuthorised if a budget lacks `needed_wei`."""
+        """Store a ticket and return its id. Raises NotAuthorised if `needed_wei` exceeds a
+        budget."""
         ticket_id = secrets.token_hex(16)
         async with self.database.writing() as connection:
             await self._require_room(connection, ticket, now, needed_wei)

@@ -1,1 +1,1 @@
-"""A reporter's samples: batches, blocks, the agents' progress, and closed shards."""
+"""Stores the GPU samples and attestation proofs that a reporter receives."""

@@ -108,7 +108,8 @@ class _ShardRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ListedBatch:
-    """A batch that still has its own row. `samples_root` is None in rows of earlier releases."""
+    """The id and metadata of a sample batch that is not yet folded into a block. `samples_root` is
+    None in rows from earlier releases."""
 
     id: Digest
     cluster_id: ClusterId
@@ -117,14 +118,17 @@ class ListedBatch:
 
 
 class BatchStore:
-    """All accepted batches. Windows are [from_ms, until_ms); a batch overlaps one if it may have
-    samples in it."""
+    """Reads the stored sample batches, and folds old ones into blocks.
+
+    Time windows are [from_ms, until_ms). A batch overlaps a window if it may have samples in it.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     async def packed(self, ids: Collection[Digest]) -> dict[Digest, bytes]:
-        """Return the packed form of the batches that have rows of their own."""
+        """Load batches by id, in packed form. Batches that were folded into blocks are not
+        found."""
         rows = await self._fetch(
             "select id, packed, body, received_at_ms from batches where id = any(%(ids)b)",
             ids=list(ids),
@@ -134,7 +138,7 @@ class BatchStore:
         return {row[0]: row[1] for row in rows}
 
     async def missing(self, ids: Collection[Digest]) -> list[Digest]:
-        """The ids, among these, for which no row exists."""
+        """Return the ids that are not in the table `batches`."""
         rows = await self._fetch("select id from batches where id = any(%(ids)b)", ids=list(ids))
         known = {row[0] for row in rows}
         return [batch_id for batch_id in ids if batch_id not in known]
@@ -142,7 +146,7 @@ class BatchStore:
     async def with_samples(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
-        """The rows that overlap a window, each agent's in order of arrival."""
+        """List the unfolded batches that overlap a time window, in order of arrival."""
         query = _LISTED + _OVERLAPS + "order by position"
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
         return [ListedBatch(*row) for row in rows]
@@ -177,8 +181,8 @@ class BatchStore:
         *,
         signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        """The batches that overlap a window, and maybe others, by the shard of their agent. Unless
-        `signed`, blocks come without signatures."""
+        """Load the batches that overlap a time window, grouped by shard. Blocks may add other
+        batches. With `signed=False`, the blocks' signatures are not loaded."""
         rows = await self._window(
             _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )
@@ -199,7 +203,7 @@ class BatchStore:
         return {shard: StoredBatches(blocks[shard], packed[shard]) for shard in shards}
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
-        """The number of samples that `read_shards` returns, by shard. Each new batch adds to it."""
+        """Count the samples of the batches that overlap a time window, by shard."""
         return dict(await self._window(_COUNTS, from_ms, until_ms, cluster=cluster_id))
 
     async def progress(self, cluster_id: ClusterId, from_ms: int) -> dict[Address, Progress]:
@@ -224,7 +228,8 @@ class BatchStore:
     async def count_declared(
         self, clusters: Collection[ClusterId], at_ms: int
     ) -> dict[ClusterId, int]:
-        """A quick upper bound on the number of agents that `declared` returns."""
+        """Count the agents that reported up to `at_ms`, by cluster. Gaps in their data are
+        ignored."""
         rows = await self._fetch(
             "select cluster_id, count(*) from agents where cluster_id = any(%(clusters)s::bigint[])"
             " and through_ms >= %(at)s group by cluster_id",
@@ -275,8 +280,11 @@ class BatchStore:
         since_ms: int,
         to_blocks: Callable[[Sequence[bytes]], Awaitable[Sequence[Block]]],
     ) -> None:
-        """Replace the rows whose last sample is in the period that starts at `period_ms` with one
-        block for each shard. Rows with samples before `since_ms` stay."""
+        """Merge one five-minute period's batches into one block per shard.
+
+        A batch belongs to the period of its last sample. Batches with samples before `since_ms` are
+        not merged.
+        """
         values = {"cluster": cluster_id, "shards": list(shards), "since": since_ms}
         window = {"from": period_ms, "until": period_ms + PERIOD_MS}
         async with driver(self._database.writing()) as connection:

@@ -1,4 +1,4 @@
-"""The results of closing shards: what proofs, leases and metrics need of an epoch."""
+"""Stores each shard's Merkle roots and GPU uptime for an epoch, once they are computed."""
 
 from __future__ import annotations
 
@@ -23,15 +23,17 @@ BATCH_ROOTS: Final = """(
     select coalesce(string_agg(roots, '' order by last_at_ms, id), '') from blocks
     where id = any(closed_shards.block_ids)
 ) || closed_shards.batch_roots"""
-"""The roots of all batches that a row of `closed_shards` used."""
+"""SQL for the Merkle roots of all batches that a row of `closed_shards` was computed from."""
 
 _HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) order by id for share"
 
 
 class ClosedShardStore:
-    """Stores closed shards. One shard and epoch can have several roots, from different batches.
-    Equal roots mean equal samples, so a row changes only if different proofs led to the same
-    root."""
+    """Stores each shard's computed results for an epoch, keyed by their Merkle root.
+
+    Different sets of batches give several roots for one shard and epoch. Equal roots mean equal
+    samples, so a row changes only if different proofs led to the same root.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -73,7 +75,7 @@ class ClosedShardStore:
     async def part(
         self, name: Part, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes | None:
-        """An attribute of the shard with this root; None if it was not closed here."""
+        """Load one attribute of the closed shard with this root, or None if it is not stored."""
         columns = closed_shards.c
         value = literal_column(BATCH_ROOTS, LargeBinary) if name == "batch_roots" else columns[name]
         query = select(value).where(
@@ -89,7 +91,7 @@ class ClosedShardStore:
     async def set_sums(
         self, cluster_id: ClusterId, epoch: Epoch, periods: Sequence[Measured]
     ) -> None:
-        """Store a cluster's sums for each five minutes of an epoch, instead of earlier ones."""
+        """Store a cluster's five-minute totals for an epoch, replacing any earlier ones."""
         values = {"periods": [list(sums) for sums in periods]}
         await self._database.write(
             insert(epoch_sums)

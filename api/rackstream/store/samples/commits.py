@@ -74,7 +74,7 @@ where cluster_id = %(cluster)s and shard = %(shard)s
 
 @dataclass(slots=True)
 class AgentState:
-    """An agent's row.
+    """A reporter's record of one agent: its sequence numbers and how much it has sent.
 
     Attributes:
         epoch: The newest epoch of its samples.
@@ -93,8 +93,8 @@ def key_of(batch: PackedBatch | SampleBatch) -> AgentKey:
 
 
 class Commit:
-    """An open transaction. `agents` holds the locked rows of agents. A change to such a row is
-    saved if a batch of that agent was added."""
+    """A transaction that stores sample batches. `agents` holds the agents' locked rows; changes to
+    a row are saved only if a batch of that agent is added."""
 
     def __init__(self, connection: WatchedConnection) -> None:
         self._connection = connection
@@ -180,21 +180,21 @@ class Commit:
 
 
 class CommitStore:
-    """The only writer of new batches."""
+    """Stores new sample batches, and records which epochs accept no more samples."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     @asynccontextmanager
     async def commit(self) -> AsyncIterator[Commit]:
-        """A transaction, which is durable when the `with` block ends without an error."""
+        """Open a transaction for adding batches. It commits when the `with` block succeeds."""
         async with driver(self._database.writing()) as connection:
             commit = Commit(connection)
             yield commit
             await commit._write()
 
     async def close(self, clusters: Collection[ClusterId], epoch: Epoch) -> None:
-        """Note that this reporter signs the clusters' reports of `epoch`."""
+        """Stop accepting these clusters' samples up to `epoch`, which this reporter is signing."""
         async with driver(self._database.writing()) as connection:
             await connection.execute(
                 "insert into signed_epochs (cluster_id, epoch) select unnest(%s::bigint[]), %s"

@@ -67,7 +67,7 @@ _DELETE: Final = (
 
 
 class History(NamedTuple):
-    """A cluster's first epoch that is not archived, and its first epoch that is not deleted."""
+    """How far a cluster's samples have been archived and deleted. Both epochs are exclusive."""
 
     archived_until: int = 0
     deleted_until: int = 0
@@ -103,7 +103,7 @@ class HistoryStore:
         return [ArchivedShard(*row) for row in rows]
 
     async def removable(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, int]:
-        """The number of samples that `replace_by_file` would drop, by shard."""
+        """Count an epoch's samples that archiving would remove from the database, by shard."""
         async with driver(self._database.reading()) as connection:
             return dict(await fetch(connection, _COUNT, self._values(cluster_id, epoch)))
 

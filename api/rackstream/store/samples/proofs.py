@@ -1,4 +1,4 @@
-"""Verified proofs of chips, the claims that they make, and certificates that were verified."""
+"""Stores GPU attestation: verified proofs, which chip each GPU claims, and chip certificates."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ order by 1 on conflict do nothing
 
 
 class ProofStore:
-    """Stores proofs, claims and certificates. Rows are never changed or deleted."""
+    """Stores GPU attestation proofs, with their chip claims and certificates. It only appends."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -70,7 +70,7 @@ class ProofStore:
         Args:
             body: Its JSON, compressed with zstd.
             spec_epoch: The first epoch of the specification that it was judged by.
-            chips: Newly certified ones, by `chain_digest`.
+            chips: The newly certified chips, by `chain_digest`.
         """
         claims = claims_in([proof])
         values = {
@@ -98,7 +98,7 @@ class ProofStore:
     async def known(
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, digests: Collection[bytes]
     ) -> tuple[list[JudgedProof], dict[bytes, Chip]]:
-        """Load an agent's proofs for an hour, and the certified chips by `chain_digest`."""
+        """Load an agent's proofs for an epoch, and the certified chips with these `digests`."""
         rows = await self._rows(
             _KNOWN,
             cluster=cluster_id,
@@ -136,7 +136,8 @@ class ProofStore:
     async def claims(
         self, pdis: Collection[str], epoch: Epoch, received_before_ms: int
     ) -> list[Claim]:
-        """All clusters' claims of these chips, up to `epoch`."""
+        """Return every cluster's claims to the chips with these device ids (PDIs), up to
+        `epoch`."""
         query = (
             _CLAIMS + "pdi = any(%(pdis)s) and epoch <= %(epoch)s and received_at_ms < %(before)s"
         )
@@ -144,7 +145,8 @@ class ProofStore:
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
-        """Count the hour's proofs by shard, all claims up to that hour, and the manifests."""
+        """Return three counts: the epoch's proofs by shard, all claims up to it, and all
+        manifests."""
         by_shard = await self._rows(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",

@@ -31,7 +31,7 @@ metadata: Final = MetaData(
 
 
 def only_row() -> tuple[Column[bool], CheckConstraint]:
-    """A primary key that allows only one row."""
+    """Return a primary key and a constraint that limit a table to one row."""
     return (
         Column("singleton", Boolean, primary_key=True, server_default=true()),
         CheckConstraint("singleton", name="singleton"),

@@ -30,8 +30,7 @@ channels: Final = Table(
     metadata,
     Column("payer", LargeBinary, primary_key=True),
     Column("key", LargeBinary, primary_key=True),
-    # The key's largest voucher, in 10⁻⁶ dollars, and its signature; null if this gateway has the
-    # key and signs itself.
+    # The key's highest voucher, in 10⁻⁶ dollars, and its signature; null before the first voucher.
     Column("promised_usd6", BigInteger, nullable=False),
     Column("signature", LargeBinary),
     # All charges so far, collected or not.
@@ -56,7 +55,7 @@ collections: Final = Table(
     metadata,
     Column("id", BigInteger, Identity(always=True), primary_key=True),
     Column("root", LargeBinary, nullable=False, index=True),
-    # The call of `collect`, and the same as JSON.
+    # The calldata of `collect`, and the batch's vouchers as JSON.
     Column("calldata", LargeBinary, nullable=False),
     Column("content", LargeBinary, nullable=False),
     # The number of its receipts. Without any, it repeats the root of an earlier collection.

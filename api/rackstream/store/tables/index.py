@@ -1,4 +1,4 @@
-"""The tables of the index of past events behind the web pages."""
+"""The tables of the event index, which the web pages read."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ IS_FINAL_HOUR: Final = (
     "substr(topics, 1, 32) ="
     r" '\xc9ce4c7711284d8fdc3152420dbd0ec1d19076023b477340b7ef57fd772a4c01'::bytea"
 )
-"""The condition for the oracle's event `FiguresFinal`."""
+"""The SQL condition that selects the oracle's `FiguresFinal` events."""
 
 # All events, as the node returned them.
 chain_events: Final = Table(
@@ -95,7 +95,7 @@ income_accounts: Final = Table(
     "income_accounts",
     metadata,
     Column("cluster_id", BigInteger, primary_key=True, autoincrement=False),
-    # The account to which the owner assigned income; empty in the owner's own account.
+    # `payee` is the account to which the owner assigned income; empty in the owner's own row.
     Column("owner", LargeBinary, primary_key=True),
     Column("payee", LargeBinary, primary_key=True),
     Column("block_number", BigInteger, primary_key=True, autoincrement=False),

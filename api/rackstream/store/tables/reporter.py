@@ -107,7 +107,7 @@ signed_epochs: Final = Table(
     Column("epoch", BigInteger, nullable=False),
 )
 
-# A shard's epoch: its nodes, its batches and the time of its GPUs.
+# The computed results of a shard's epoch: Merkle roots, and each GPU's available time.
 closed_shards: Final = Table(
     "closed_shards",
     metadata,

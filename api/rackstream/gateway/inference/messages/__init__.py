@@ -1,1 +1,1 @@
-"""Anthropic's Messages API, answered by chat completions."""
+"""Translates between Anthropic's Messages API and OpenAI's chat completions."""

@@ -30,9 +30,8 @@ _BILLING_LINE: Final = re.compile(r"\Ax-anthropic-billing-header:.*\n?")
 
 
 def to_chat(fields: Mapping[str, Any]) -> tuple[Fields, list[str]]:
-    """The fields of the chat completion, and the types of the tools that are left out. Raises
-    InvalidInput, which names the field.
-    """
+    """Convert a Messages API request to a chat completion request. Also return the types of the
+    tools that were dropped. Raises InvalidInput, which names the field."""
     if fields.get("container"):
         raise Unsupported("container", "container", OWN_TOOLS)
     messages = _messages(fields.get("system"), fields.get("messages"))

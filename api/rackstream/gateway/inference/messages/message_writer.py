@@ -1,8 +1,8 @@
-"""Writes a message of Anthropic's API from a chat completion, whole or as the events of a stream.
+"""Converts a chat completion into a message of Anthropic's API, whole or as a stream.
 
-Reasoning, text and tool calls become blocks, in the order in which they begin. The charged usage
-is known only at the end, so a stream has it in `message_delta`. As at Anthropic, `input_tokens`
-does not include the cached ones.
+Reasoning, text and tool calls become blocks, in the order in which they begin. The charged usage is
+known only at the end, so a stream has it in `message_delta`. As at Anthropic, `input_tokens`
+excludes cached tokens.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ class MessageWriter:
         events: list[Fields] = []
         # Some servers send index 0 for all calls, others a new id with each piece of a call.
         if index not in self._calls or (name and call_id and call_id != self._calls[index][0]):
-            # Not the server's id: some repeat theirs, and clients need unique ones.
+            # Generate an id, because clients need unique ids and some servers repeat theirs.
             own_id = f"toolu_{self._id}_{len(self._blocks)}"
             events = self._begin(
                 {"type": "tool_use", "id": own_id, "name": name or "", "input": {}}

@@ -1,1 +1,1 @@
-"""`/v1/responses`: its requests as chat completions, and their answers as responses."""
+"""Translates between OpenAI's Responses API and chat completions."""

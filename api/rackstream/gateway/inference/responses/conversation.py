@@ -1,4 +1,4 @@
-"""Converts the input of a response into the messages of a chat completion.
+"""Converts the `input` of a Responses API request into chat messages.
 
 1. Consecutive output of the model (reasoning, text, tool calls) becomes one assistant message.
 2. The output of a tool becomes a message with the role `tool`.
@@ -30,7 +30,7 @@ _READABLE: Final = "text:"
 def portable_reasoning(text: str) -> str:
     """Encode reasoning as `encrypted_content`, which clients send back with their next request.
 
-    It is not really encrypted. A prefix distinguishes it from other providers' unreadable content.
+    The text is not encrypted. A prefix distinguishes it from other providers' encrypted content.
     """
     return _READABLE + text
 
@@ -102,7 +102,7 @@ def _other_text(item: Mapping[str, Any], kind: str) -> str:
 
 
 def _assistant(messages: list[Fields]) -> Fields:
-    """The assistant message that the model's next output belongs to."""
+    """Return the trailing assistant message. Append an empty one first if there is none."""
     if not messages or messages[-1]["role"] != "assistant":
         # llama.cpp rejects messages without content and tool calls.
         messages.append({"role": "assistant", "content": ""})
@@ -115,7 +115,7 @@ def _append(message: Fields, name: str, text: str) -> None:
 
 
 def _reasoning(item: Mapping[str, Any], place: str) -> str:
-    """The text of a reasoning item; empty if it is only readable for another provider."""
+    """Return the text of a reasoning item, or "" if another provider has encrypted it."""
     if item.get("content"):
         return text_of(item["content"], f"{place}.content")
     carried = item.get("encrypted_content")

@@ -12,13 +12,13 @@ from rackstream.gateway.inference.responses.tools import free_text
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """The JSON form of one kind of output.
+    """The JSON template for one kind of output item, such as text or a function call.
 
     Attributes:
-        prefix: Begins the item's id.
+        prefix: The prefix of the item's id.
         item: The item without its text.
         part: The part of the item's content that holds the text; None for function calls.
-        events: Begins the names of the events that carry the text.
+        events: The name prefix of the events that carry the text.
         text: The field that holds the text.
         details: Other fields of these events.
     """
@@ -60,7 +60,8 @@ CUSTOM_CALL: Final = Form(
 
 @dataclass(slots=True)
 class OutputItem:
-    """An item while the model writes it. `details` are fields of this item alone."""
+    """One item of a response's output, built up as the model writes. `details` holds extra JSON
+    fields, such as a tool call's name."""
 
     form: Form
     response_id: str

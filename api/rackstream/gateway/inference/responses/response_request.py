@@ -1,8 +1,8 @@
-"""Converts a request for a response into a chat completion.
+"""Converts a Responses API request into a chat completion request.
 
-Settings that a chat completion has under another name are renamed. Unknown fields are ignored: they
-are not forwarded, so they cannot cause uncharged tokens. An unsupported field that would change the
-answer is rejected, and the error names it.
+Settings are renamed where the two APIs differ. Unknown fields are dropped, so they cannot cause
+uncharged tokens. An unsupported field that would change the answer is rejected, and the error names
+it.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _MAX_METADATA_CHARS: Final = 512
 
 @dataclass(frozen=True, slots=True)
 class ResponseRequest:
-    """A parsed request for a response.
+    """A parsed Responses API request.
 
     Attributes:
         chat: The fields of the chat completion that answers it.
@@ -57,9 +57,8 @@ class ResponseRequest:
 
     @classmethod
     def parse(cls, fields: Mapping[str, Any], forwarded: Container[str]) -> ResponseRequest:
-        """Parse a request's fields. Those in `forwarded` have the same name in a chat completion.
-        Raises InvalidInput, which names the field.
-        """
+        """Parse a Responses API request. Fields named in `forwarded` are copied unchanged into the
+        chat completion. Raises InvalidInput, which names the field."""
         for name, advice in _REJECTED.items():
             if fields.get(name):
                 raise Unsupported(name, fields[name], advice)

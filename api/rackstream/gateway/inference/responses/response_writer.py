@@ -1,4 +1,4 @@
-"""Writes a response from a chat completion, whole or as the events of a stream.
+"""Converts a chat completion into a Responses API answer, whole or as a stream.
 
 1. Reasoning, text and function calls become items of the output, in the order in which they begin.
 2. An item of text ends where another item begins. Function calls end with the response, because
@@ -38,8 +38,7 @@ _TEXTS: Final = (
 
 
 class ResponseWriter:
-    """Formats an answer for `/v1/responses` (see `AnswerFormat`). Its id contains the receipt
-    id."""
+    """Formats an answer for `/v1/responses`. The response's id contains the receipt id."""
 
     def __init__(self, request: ResponseRequest, receipt_id: str, created_at: int) -> None:
         self._request = request

@@ -1,4 +1,4 @@
-"""Converts the tools of a response into functions, the only tools that model servers know.
+"""Converts Responses API tools into functions, the only tools that model servers know.
 
 1. A tool in a namespace becomes the function `namespace__name`.
 2. A custom tool, which takes free text, becomes a function with the one argument `input`. The model
@@ -29,12 +29,12 @@ _FREE_TEXT: Final = {
 
 
 class Tools:
-    """The tools of one request. Raises InvalidInput.
+    """Parses a Responses API request's tools into functions. Raises InvalidInput.
 
     Attributes:
         offered: The tools that the response repeats.
         ignored: The types of the tools that are left out.
-        calls: The type, name and namespace of a call's item, by the name of the function.
+        calls: Maps each function name to the original tool's call type, name and namespace.
     """
 
     def __init__(self, given: list[object]) -> None:

@@ -1,7 +1,4 @@
-"""Create the first tables.
-
-Revision: 0001
-"""
+"""Create the first tables."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Let transactions have other purposes than reports; add indexes for pending rows.
-
-Revision: 0002
-"""
+"""Let transactions have other purposes than reports; add indexes for pending rows."""
 
 from __future__ import annotations
 

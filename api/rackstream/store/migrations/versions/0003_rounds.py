@@ -1,7 +1,4 @@
-"""Store the round in which a report was agreed on.
-
-Revision: 0003
-"""
+"""Store the round in which a report was agreed on."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Store the reports that other reporters signed.
-
-Revision: 0004
-"""
+"""Store the reports that other reporters signed."""
 
 from __future__ import annotations
 

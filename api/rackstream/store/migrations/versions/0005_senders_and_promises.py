@@ -1,7 +1,4 @@
-"""Store each transaction's sender, and commitments to sign before the signature.
-
-Revision: 0005
-"""
+"""Store each transaction's sender, and commitments to sign before the signature."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Mark figures that a dispute holds.
-
-Revision: 0006
-"""
+"""Add a flag for figures that are under dispute."""
 
 from __future__ import annotations
 

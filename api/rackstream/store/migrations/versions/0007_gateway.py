@@ -1,7 +1,4 @@
-"""Create a gateway's tables; let a database belong to any account and contract.
-
-Revision: 0007
-"""
+"""Create a gateway's tables; let a database belong to any account and contract."""
 
 from __future__ import annotations
 

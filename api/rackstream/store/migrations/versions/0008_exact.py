@@ -1,7 +1,4 @@
-"""Create the tables for x402 payments of the scheme `exact`, and their batches.
-
-Revision: 0008
-"""
+"""Create the tables for x402 payments of the scheme `exact`, and their batches."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Create the table for refunds of externally settled x402 payments.
-
-Revision: 0009
-"""
+"""Create the table for refunds of externally settled x402 payments."""
 
 from __future__ import annotations
 

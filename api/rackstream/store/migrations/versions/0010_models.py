@@ -1,7 +1,4 @@
-"""Store the registered model of each charge. Existing charges have none.
-
-Revision: 0010
-"""
+"""Store the registered model of each charge. Existing charges have none."""
 
 from __future__ import annotations
 

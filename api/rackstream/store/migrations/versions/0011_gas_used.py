@@ -1,7 +1,4 @@
-"""Store the gas that each mined transaction used. Unknown for those mined before.
-
-Revision: 0011
-"""
+"""Store the gas that each mined transaction used. Unknown for those mined before."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Create the indexes for a customer's receipts, and for batches by root and by time.
-
-Revision: 0012
-"""
+"""Create the indexes for a customer's receipts, and for batches by root and by time."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Store whether an answer broke off before its end. Unknown for those served before.
-
-Revision: 0013
-"""
+"""Store whether an answer broke off before its end. Unknown for those served before."""
 
 from __future__ import annotations
 

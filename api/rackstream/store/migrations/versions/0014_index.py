@@ -1,7 +1,4 @@
-"""Create the tables of the index behind the web pages.
-
-Revision: 0014
-"""
+"""Create the tables of the index behind the web pages."""
 
 from __future__ import annotations
 

@@ -1,7 +1,5 @@
 """Store the leaves of x402 batches and how many receipts each collection has. Create the index for
 x402 payments by receipt.
-
-Revision: 0015
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Create the index that finds a cluster's final hours among its events.
-
-Revision: 0016
-"""
+"""Create the index that finds a cluster's final hours among its events."""
 
 from __future__ import annotations
 

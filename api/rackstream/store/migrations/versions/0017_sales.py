@@ -1,7 +1,4 @@
-"""List sales of shares among an account's payments, including those that are indexed already.
-
-Revision: 0017
-"""
+"""List sales of shares among an account's payments, including those that are indexed already."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """Add what large clusters need: packed batches, blocks, the agents' progress and closed shards.
 
 Stored batches keep their JSON. The agents' rows are computed from them.
-
-Revision: 0018
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Add the proofs of chips, their claims, and verified certificates.
-
-Revision: 0019
-"""
+"""Create the tables for GPU attestation: proofs, claimed chips and verified certificates."""
 
 from __future__ import annotations
 

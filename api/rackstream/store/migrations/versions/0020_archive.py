@@ -1,7 +1,4 @@
-"""Record which hours are archived or deleted.
-
-Revision: 0020
-"""
+"""Record which hours are archived or deleted."""
 
 from __future__ import annotations
 

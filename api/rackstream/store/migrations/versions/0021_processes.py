@@ -1,7 +1,4 @@
-"""The processes of a gateway, and the partitions of payers that they own.
-
-Revision: 0021
-"""
+"""Create the tables of a gateway's processes, and of the payer partitions that they own."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Store a block's parts in separate columns, and let closed shards refer to the blocks they used.
-
-Revision: 0022
-"""
+"""Store a block's parts in separate columns, and link closed shards to the blocks they used."""
 
 from __future__ import annotations
 

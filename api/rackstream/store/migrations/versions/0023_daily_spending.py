@@ -1,7 +1,4 @@
-"""Create the sums of receipts by day and model. The gateway fills them while it runs.
-
-Revision: 0023
-"""
+"""Create the table of spending by day and model. The gateway fills it while it runs."""
 
 from __future__ import annotations
 

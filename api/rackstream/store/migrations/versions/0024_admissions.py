@@ -1,7 +1,4 @@
-"""Create the tables of applications for admission, and of sponsored gas.
-
-Revision: 0024
-"""
+"""Create the tables of applications for admission, and of sponsored gas."""
 
 from __future__ import annotations
 
