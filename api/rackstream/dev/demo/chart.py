@@ -1,7 +1,6 @@
-"""The demo's picture: how the GPUs were financed and used, what customers paid, and who earned it.
+"""Draws the demo's chart: how the GPUs were financed and used, and who paid and earned.
 
-It is made to be read at 900 pixels' width. Its colours are Okabe and Ito's, which people with any
-kind of colour vision can tell apart.
+The chart is designed for a width of 900 pixels. It uses Okabe and Ito's colour-blind-safe palette.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ HOLDER_COLOURS = (BLUE, ORANGE, GREEN, VERMILLION, PURPLE, SKY)
 USD = 10**6
 WIDTH_INCHES, HEIGHT_INCHES, DPI = 9, 9.6, 200
 _NAMES = 0.09
-"""The part of the width that is kept for the earners' names."""
+"""The fraction of the figure's width that is reserved for the labels of bars."""
 
 _EARNERS = {
     "operator": "operator",
@@ -117,13 +116,13 @@ def _epochs(result: DemoResult) -> list[int]:
 
 
 def _edges(epochs: Sequence[int]) -> list[datetime]:
-    """The start of each hour, and the end of the last one."""
+    """Return the start time of each hour, followed by the end time of the last hour."""
     starts = [_time(epoch_start(Epoch(epoch))) for epoch in epochs]
     return [*starts, _time(epoch_end(Epoch(epochs[-1])))]
 
 
 def _hours(axes: Any, result: DemoResult, *, whole: bool) -> tuple[datetime, datetime]:
-    """Set up the time axis and return its limits. `whole` extends it to the income stream's end."""
+    """Set up the time axis and return its limits. With `whole`, it runs until the stream ends."""
     from matplotlib import dates
 
     untyped: Any = dates
@@ -205,7 +204,7 @@ def _earners(axes: Any, result: DemoResult) -> None:
 
 
 def _raised(axes: Any, result: DemoResult) -> None:
-    """Draw the use of the investors' and lenders' money."""
+    """Draw how the investors' and lenders' money was spent or refunded."""
     funding = result.end.funding
     totals, terms = funding.totals, funding.financing.terms
     on_order = totals.issued_shares * terms.price_usd6 * terms.on_order_bps // BPS
@@ -239,8 +238,7 @@ def _bars(
     marked: Mapping[str, str],
     decimals: int = 2,
 ) -> None:
-    """Draw the parts of a whole as bars. `marked` gives some parts a colour; the others are
-    blue."""
+    """Draw amounts as horizontal bars. Bars are blue, unless `marked` gives them a colour."""
     names, amounts = list(parts_usd6), add_up_in_cents(list(parts_usd6.values()))
     total, values = max(sum(amounts), 1), [amount / USD for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]
@@ -290,7 +288,7 @@ def _income(axes: Any, result: DemoResult) -> None:
 
 
 def _shade_run_out(axes: Any, result: DemoResult, last: datetime) -> datetime:
-    """Shade the time after the last income, in which the stream runs out. Returns its start."""
+    """Shade the period after the last income, and return the start of that period."""
     ended = _time(epoch_end(Epoch(_epochs(result)[-1])))
     axes.axvspan(ended, last, color=GRID, alpha=0.5, linewidth=0)
     return ended

@@ -1,7 +1,7 @@
-"""The equations that check the demo's result, exact to the unit of 10⁻⁶ dollars.
+"""The equations that check the demo's result, exact to $0.000001.
 
-Both sides come from independent sources: the trace and the reports, events and totals, exact
-fractions and the stream's integers, token balances and the contracts' books.
+The two sides of each equation come from independent sources. For example, the trace is compared
+with the oracle's reports, and token balances with the contracts' own totals.
 """
 
 from __future__ import annotations
@@ -185,7 +185,7 @@ async def _exact_income(
 def equations_of(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
-    """All equations. The demo succeeds only if all of them hold."""
+    """Build all equations. The demo succeeds only if all of them hold."""
     opened, dues = scenario.opened, [snapshot.loan_due_usd6 for snapshot in scenario.snapshots]
     loan = end.share_loan
     return [
@@ -250,8 +250,8 @@ def _plain(figures: ClusterFigures) -> EpochFigures:
 
 
 def operating_cost_usd6(opened: LocalCluster, epochs: int, energy_wh: int, available: int) -> int:
-    """The operator's cost of `epochs` epochs, rounded down: metered energy (at most the maximum) ×
-    PUE × tariff, plus the contracted rate for the `available` GPU-seconds."""
+    """Compute the operator's cost, rounded down: energy × PUE × tariff, plus the contracted rate
+    for the `available` GPU-seconds. Energy is capped at the GPUs' maximum power."""
     terms = CostTerms(
         from_epoch=Epoch(0),
         gpu_count=opened.term("gpuCount"),

@@ -27,7 +27,7 @@ _MJ_A_WH = 3_600_000
 
 @dataclass(frozen=True)
 class EpochFigures:
-    """Whole GPU-seconds and watt-hours of one epoch."""
+    """The expected figures of one epoch, in whole GPU-seconds and watt-hours."""
 
     energy_wh: int
     contracted: int
@@ -45,7 +45,7 @@ class _Sums:
 
 
 def last_epoch(trace: Trace, first_epoch: int) -> int:
-    """The last epoch of a trace that starts at the beginning of `first_epoch`."""
+    """Return the epoch in which the trace ends, if it starts at the beginning of `first_epoch`."""
     length_ms = trace.end_ms - trace.start_ms
     return first_epoch + max(length_ms - 1, 0) // HOUR_MS
 
@@ -53,9 +53,9 @@ def last_epoch(trace: Trace, first_epoch: int) -> int:
 def expected_figures(
     trace: Trace, first_epoch: int, epochs: int, idle_watts: int, max_watts: int
 ) -> dict[int, EpochFigures]:
-    """The figures of each epoch, for a trace that starts at the beginning of the first one.
+    """Compute each epoch's figures from a trace that starts at the beginning of `first_epoch`.
 
-    All busy time is billable, because the containers of a serving cluster work for customers.
+    All busy time counts as billable, because the recorded containers serve customers.
     """
     sums = [_Sums() for _ in range(epochs)]
     start_ms = trace.start_ms
@@ -76,7 +76,7 @@ def expected_figures(
 
 
 def missing_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) -> list[int]:
-    """The time in which some of a trace's GPUs were not available, for each epoch, rounded up."""
+    """Return, for each epoch, the GPU-seconds in which `gpus` were unavailable, rounded up."""
     sums, start_ms = [_Sums() for _ in range(epochs)], trace.start_ms
     for series in gpus:
         _add_time(sums, series, [at - start_ms for at in series.at_ms])

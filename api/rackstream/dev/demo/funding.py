@@ -1,4 +1,4 @@
-"""Reads the books of the offering and the loan from the contracts."""
+"""Reads the final state of the demo's offering and loan from the contracts."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ WITHOUT_SHARES = (dev_accounts.REFUSED_INVESTOR, dev_accounts.REFUNDED_INVESTOR)
 
 @dataclass(frozen=True)
 class LoanMovement:
-    """A deposit, or a booked payment of the waterfall, at a Unix second."""
+    """A lender's deposit or a loan repayment, with its time in Unix seconds."""
 
     at: int
     lent_usd6: int = 0
@@ -84,7 +84,7 @@ class Funding:
 async def funding_of(
     client: ChainClient, opened: LocalCluster, financing: LocalFinancing, newest: Block
 ) -> Funding:
-    """Read the books as of one block. Raises Unavailable or ChainError."""
+    """Read the state of the offering and the loan at the block `newest`."""
     offering, facility = Offering(client, financing.offering), Facility(client, financing.facility)
     stablecoin, block = Stablecoin(client, opened.stablecoin), newest.number
     movements = []

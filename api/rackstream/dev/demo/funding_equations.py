@@ -1,5 +1,7 @@
-"""The equations of the offering and the loan: the invariants in tests/invariant/finance/README.md,
-except that of winding up, which `rackstream scenario default` checks.
+"""The equations that check the demo's offering and loan.
+
+They are the invariants listed in tests/invariant/finance/README.md. The invariant for winding up is
+missing here: `rackstream scenario default` checks it.
 """
 
 from __future__ import annotations
@@ -32,7 +34,8 @@ _MAX_LOAN_TO_VALUE = Fraction(65, 100)
 def equations_of_offering(
     funding: Funding, gpus: int, hours: Iterable[EpochFigures], supply: int
 ) -> list[Equation]:
-    """The offering's equations. `hours` are the trace's figures, `supply` the issued shares."""
+    """Build the offering's equations. `hours` has the figures computed from the trace, and `supply`
+    is the number of issued shares."""
     financing, totals, balances = funding.financing, funding.totals, funding.balances
     price, issued = financing.terms.price_usd6, sum(SUBSCRIPTIONS.values())
     has_passed = any(hour.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for hour in hours)
@@ -94,8 +97,8 @@ def equations_of_offering(
 def equations_of_loan(
     funding: Funding, opened: LocalCluster, now: int, assigned_usd6: int, dues_usd6: Sequence[int]
 ) -> list[Equation]:
-    """The loan's equations. `assigned_usd6` is the waterfall's total for lenders, and `dues_usd6`
-    the amount due at each snapshot."""
+    """Build the loan's equations. `assigned_usd6` is the total that the waterfall assigned to
+    lenders. `dues_usd6` has the total that was due at each snapshot."""
     financing, loan, balances = funding.financing, funding.loan, funding.balances
     lent = sum(move.lent_usd6 for move in funding.movements)
     lent_at = max((move.at for move in funding.movements if move.lent_usd6), default=now)

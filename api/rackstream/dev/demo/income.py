@@ -23,7 +23,7 @@ from rackstream.types import Digest
 
 @dataclass(frozen=True)
 class Collection:
-    """A collected batch of vouchers with the root of its receipts, in 10⁻⁶ dollars."""
+    """A batch of vouchers that the gateway has collected. `root` is its receipts' Merkle root."""
 
     root: Digest
     amount_usd6: int
@@ -48,7 +48,7 @@ class Settlement:
 
     @property
     def amount_usd6(self) -> int:
-        """The used part."""
+        """The amount paid, minus the unused part that was credited back."""
         return self.paid_usd6 - self.credited_usd6
 
 
@@ -79,7 +79,6 @@ class Income:
 
     @property
     def batches(self) -> Sequence[Collection | Settlement]:
-        """All batches of both payment methods."""
         return (*self.collections, *self.settlements)
 
     @property
@@ -95,7 +94,7 @@ class Income:
 async def income_of(
     client: ChainClient, opened: LocalCluster, *, from_block: int, block: int
 ) -> Income:
-    """Read the amounts as of `block`. Raises Unavailable or ChainError."""
+    """Read the income totals at `block`. Raises Unavailable or ChainError."""
     payments = InferencePayments(client, opened.payments)
     waterfall = Waterfall(client, opened.waterfall)
     cluster = [opened.cluster_id.to_bytes(32, "big")]

@@ -35,16 +35,16 @@ from rackstream.types import Epoch
 
 SELLER, BUYER = dev_accounts.HOLDERS[0], dev_accounts.HOLDERS[4]
 TRADED_SHARES = 50_000
-"""Whole shares, at the price of the offering."""
+"""The number of whole shares that are traded, at the offering's price."""
 
 _MAX_LEASED_GPUS = 3_000
-"""The most GPUs that are leased. Each lease takes a third, whose ids must fit one transaction."""
+"""The limit of leased GPUs. Each of the three leases must list its GPUs in one transaction."""
 _PATIENCE_SECONDS = 180.0
 _POLL_SECONDS = 0.05
 
 
 def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
-    """The GPUs of each lease. A cluster of fewer than four GPUs has fewer than three leases."""
+    """Split the GPUs that run from the start among up to three leases. One GPU stays unleased."""
     start_ms, customers = trace.start_ms, len(dev_accounts.CUSTOMERS)
     running = [series for series in trace.series if series.from_ms <= start_ms + series.interval_ms]
     leased = running[: min(gpu_count - 1, _MAX_LEASED_GPUS)]
@@ -82,7 +82,8 @@ class DemoMarket:
         self._collector = StatementCollector(http, reporter_urls, domain)
 
     async def rent(self, hours: int) -> None:
-        """Offer, rent and place the GPUs. The cluster's first hour must not have begun."""
+        """Offer the GPUs, rent them, and assign them to the leases. Call this before the first
+        hour."""
         if not self.gpus:
             return
         operator, first = dev_accounts.operator(), self._opened.first_epoch
@@ -139,7 +140,7 @@ class DemoMarket:
         return list((await self._reader.book()).leases.values())
 
     async def trade(self, price_usd6: int) -> None:
-        """SELLER offers TRADED_SHARES at this price, and BUYER takes them."""
+        """Sell TRADED_SHARES from SELLER to BUYER through the share market."""
         market, units = self._shares, TRADED_SHARES * SHARE
         offer = ShareOffer(
             maker=SELLER.address,

@@ -1,4 +1,4 @@
-"""The results of the demo's leases and trade, on chain and according to the trace."""
+"""Reads the results of the demo's leases and share trade, and checks them against the trace."""
 
 from __future__ import annotations
 

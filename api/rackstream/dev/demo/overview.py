@@ -1,4 +1,4 @@
-"""The demo's result on one screen; `report.py` has the tables behind it."""
+"""Prints the demo's result on one screen. `report.py` has the full tables."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from rackstream.formatting import add_up_in_cents, dollars, exact_dollars, perce
 from rackstream.types import BPS
 
 WIDTH = 80
-"""The maximum columns, however wide the terminal is."""
+"""The maximum width of the output, in characters."""
 
 _EARNERS = {
     "operator": ("operator", "power and running costs"),
@@ -74,7 +74,8 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
 
 
 def notes(result: DemoResult) -> Iterator[str]:
-    """Notes on the steps that were left out or repeated."""
+    """Yield the remarks printed below the summary, such as on skipped hours and repeated
+    requests."""
     funding = result.end.funding
     if not funding.totals.accepted_gpus:
         yield (

@@ -23,11 +23,11 @@ from rackstream.kit.processes import stopped_by_signals
 from rackstream.logs import redact_libraries
 
 LINE_SECONDS = 15.0
-"""Time between two lines about the same step, if the output is not a terminal."""
+"""The minimum time between two progress lines, if the output is not a terminal."""
 
 
 class ProgressDisplay:
-    """Progress on one console. Use `progress` as a context manager around the steps."""
+    """Displays progress on a console. Run the steps inside `with display.progress`."""
 
     def __init__(self, output: Console) -> None:
         self._output = output

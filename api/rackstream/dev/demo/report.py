@@ -52,12 +52,12 @@ class DemoResult:
 
     @property
     def trace_words(self) -> str:
-        """The trace's name; a synthetic trace is marked as such."""
+        """The name of the GPU trace for display, or "synthetic"."""
         return _words(self.trace.name)
 
     @property
     def requests_words(self) -> str:
-        """A description of the trace of requests."""
+        """The name of the request trace for display, or "synthetic"."""
         return _words(self.end.sales.plan.name)
 
 
@@ -66,12 +66,12 @@ def _words(name: str) -> str:
 
 
 def hour(at: int) -> str:
-    """A Unix second as a date and a time of day in UTC."""
+    """Format a Unix second as a date and time in UTC."""
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M")
 
 
 def totals_of(end: Ending) -> ClusterFigures:
-    """The figures of all epochs added up, in one record."""
+    """Add up the figures of all epochs."""
     first = next(iter(end.figures.values()))
     every = list(end.figures.values())
     return ClusterFigures(
@@ -101,7 +101,7 @@ def print_report(result: DemoResult, output: Console) -> None:
 
 
 def conservation(result: DemoResult) -> str:
-    """The equation that accounts for every unit of the received income."""
+    """Write the equation that shows where every unit of the received income went."""
     state, end = result.end.waterfall, result.end
     claimed = sum(holder.claimed_usd6 for holder in end.holders)
     rest = end.stream.funded_usd6 - claimed
@@ -251,7 +251,7 @@ def gpus_in_words(result: DemoResult) -> str:
 
 
 def paid_usd6(result: DemoResult) -> dict[str, int]:
-    """Customers' payments without unused parts, by kind, in 10⁻⁶ dollars."""
+    """Return the customers' net payments for inference and for leases, in 10⁻⁶ dollars."""
     sales = result.end.sales
     return {
         "inference": sales.by_voucher.taken_usd6 + sales.by_x402.taken_usd6,
@@ -275,7 +275,7 @@ def earned_usd6(result: DemoResult) -> dict[str, int]:
 
 
 def waterfall_lines(result: DemoResult) -> dict[str, int]:
-    """The distribution of income in 10⁻⁶ dollars. The lines after the first add up to it."""
+    """Return the income received, followed by the parts into which the waterfall split it."""
     state = result.end.waterfall
     return {
         "received": state.received,
@@ -348,9 +348,8 @@ def _equation_table(equations: Sequence[Equation]) -> Table:
 
 
 def summary_of(result: DemoResult) -> dict[str, Any]:
-    """The content of `summary.json`. Ratios are in basis points, rounded down. Integers above
-    2^53 − 1 are text.
-    """
+    """Build the content of `summary.json`. Ratios are in basis points, rounded down. Integers above
+    2^53 − 1 are written as strings."""
     scenario, end, total = result.scenario, result.end, totals_of(result.end)
     plan = end.sales.plan
     contracted = max(total.contracted_gpu_seconds, 1)

@@ -83,7 +83,7 @@ from rackstream.types import EPOCH_SECONDS
 
 AGENTS = 2
 SET_UP_SECONDS = 1_800
-"""Time for the set-up, besides the days of the offering. It must be less than an hour."""
+"""The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 50
 COLLECT_SECONDS = 0.25
@@ -112,12 +112,12 @@ class DemoOptions:
 
 
 def read(trace: Path | None, layout: Layout = NO_LAYOUT) -> Trace:
-    """The trace in a file, or the synthetic one. Raises TableRefused."""
+    """Load the trace from a file, or return the synthetic trace. Raises TableRefused."""
     return load_trace(trace, layout) if trace is not None else self_made_trace()
 
 
 def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool) -> int:
-    """Run the demo; returns the exit status. `is_full` also prints all tables."""
+    """Run the demo and return its exit status. With `is_full`, print all tables too."""
     console = Console()
     started = time.monotonic()
     try:
@@ -243,8 +243,8 @@ def _run(
 
 
 def _anchor(trace: Trace) -> int:
-    """Choose the latest start of the first epoch (Unix seconds) that puts no sample in the
-    future."""
+    """Choose the Unix second at which the replay starts: the latest full hour that lets the whole
+    trace lie in the past."""
     length = (trace.end_ms - trace.start_ms + 999) // 1_000
     return (int(time.time()) - length) // EPOCH_SECONDS * EPOCH_SECONDS
 
@@ -270,7 +270,7 @@ async def _open(
             anchor_ms=anchor * 1_000,
             is_repeated=False,
             until_ms=ends_at * 1_000,
-            # While the stream runs out: GPUs that were never accepted are refunded before the end.
+            # # The deadline is before the demo ends, so that GPUs that never pass are refunded.
             deliver_by=ends_at + RUN_OUT_SECONDS // 2,
             fleet=gateway.fleet,
             upstream_url=gateway.upstream_url,

@@ -57,7 +57,7 @@ class PaymentTotals:
 
     @property
     def gas_per_request(self) -> int:
-        """Rounded up; 0 without a request."""
+        """The average gas per request, rounded up; 0 if there were no requests."""
         return -(-self.gas // max(self.requests, 1))
 
     def to_json(self) -> dict[str, int | str]:
@@ -123,7 +123,7 @@ class Sales:
 
     @property
     def prices_usd6(self) -> tuple[int, int]:
-        """The median (the lower of two) and the maximum price of a request."""
+        """The median and the maximum price of a request."""
         charges = [bill.charge_usd6 for bill in self.bills]
         return median_low(charges), max(charges)
 
@@ -229,7 +229,7 @@ def _is_proven(proven: ProvenReceipt, sales: Sales) -> bool:
 
 
 def summary_of_sales(sales: Sales) -> dict[str, Any]:
-    """The part `inference` of `summary.json`, with amounts in 10⁻⁶ dollars."""
+    """Build the `inference` section of `summary.json`. Amounts are in 10⁻⁶ dollars."""
     median, most = sales.prices_usd6
     return {
         "trace": {

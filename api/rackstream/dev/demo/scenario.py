@@ -52,22 +52,22 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * 86_400
-"""Longer than any stream, which takes a day rounded up to a multiple of four hours."""
+"""The time for the income stream to end after the last payment. A stream lasts at most 28 hours."""
 RUN_OUT_STEP_SECONDS = 4 * 3_600
 
 CONFIRMATIONS = 32
 """Blocks until the gateway treats a collection as final. Fewer blocks are mined between two
 checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
-"""Empty blocks after each report. With the hour's transactions, they make its collections final."""
+"""The empty blocks mined after each report, so that the gateway's collections become final."""
 _REQUESTS_A_CHECKPOINT = 100
-"""Requests between two checkpoints. Ten are paid by x402, with up to two transactions each."""
+"""The requests sent between two checkpoints. Ten use x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04
 _NUDGE_SECONDS = 20
 _SAMPLES_A_SECOND = 3_000
-"""A lower bound on the speed of four reporters on two cores. Timeouts are derived from it."""
+"""The slowest expected rate at which reporters process samples. Timeouts are derived from it."""
 
 
 class ScenarioFailure(RackstreamError):
@@ -132,9 +132,9 @@ class DemoScenario:
     charged: Charged = field(default_factory=lambda: Charged(0, 0))
     """The gateway's total charges, once everything is collected."""
     final_cost_usd6: int = 0
-    """The operator's cost of the replayed epochs according to the waterfall, read at their end."""
+    """The operator's cost for all replayed epochs, as the waterfall computed it."""
     shortfall_usd6: int = 0
-    """The part of this cost that the income did not cover at that moment."""
+    """The part of the operator's cost that was still unpaid after the last epoch."""
 
     def __post_init__(self) -> None:
         client = self.chain.client
@@ -215,7 +215,7 @@ class DemoScenario:
         return RUN_OUT_SECONDS // RUN_OUT_STEP_SECONDS
 
     def wallets_of(self, holder: Account) -> list[Address]:
-        """The holder's own wallet, and its loan wallet if it has borrowed."""
+        """Return the holder's own wallet, and its loan wallet if it has borrowed."""
         if holder == BORROWER and self.share_loan and self.share_loan.wallet:
             return [holder.address, self.share_loan.wallet]
         return [holder.address]
@@ -227,8 +227,8 @@ class DemoScenario:
             await self._kept(self._until_settled)
 
     async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
-        """Run `reach` and save the chain. Repeat both if the node restarted meanwhile, because it
-        may have lost the result."""
+        """Call `reach`, then save a checkpoint. Repeat both if the node restarted meanwhile,
+        because a restart can undo the effects of `reach`."""
         while True:
             generation = self.chain.node.generation
             await reach()
@@ -237,15 +237,16 @@ class DemoScenario:
                 return
 
     async def _confirm(self, blocks: int = _BLOCKS_ON_TOP) -> None:
-        """Mine empty blocks, between two checkpoints."""
+        """Save a checkpoint, mine empty blocks to confirm transactions, and save another
+        checkpoint."""
         await self.chain.checkpoint(blocks)
         await self.chain.checkpoint()
 
     # -- acts -------------------------------------------------------------------------------------
 
     def _planned(self) -> list[Act]:
-        """Plan the holders' trades and claims, spread over the trace, each at half past an hour.
-        Any that fall after the trace's end take place while the stream runs out."""
+        """Schedule the holders' trades and claims, spread over the replayed hours. With a short
+        trace, some take place after its end."""
         aster, birch, cedar, dune, _, fern = dev_accounts.HOLDERS
 
         def half_past(numerator: int) -> int:
@@ -383,7 +384,8 @@ class DemoScenario:
                 at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
                 await self.chain.move_to(at if now > closing_at else min(at, last_open))
                 if now > closing_at:
-                    # From here on, these blocks alone could exceed CONFIRMATIONS.
+                    # # Save now, so that fewer than CONFIRMATIONS blocks lie between two
+                    # checkpoints.
                     await self.chain.checkpoint()
                 nudge_at = now + patience / 4
             await asyncio.sleep(_POLL_SECONDS)

@@ -25,7 +25,7 @@ from rackstream.types import BPS, Address
 
 BORROWER, LENDER = dev_accounts.HOLDERS[1], dev_accounts.SHARE_LENDER
 PLEDGED_SHARES = 200_000
-"""Whole shares."""
+"""The number of whole shares that are pledged as collateral."""
 RATE_BPS = 1_100
 
 _NOTICE_DAYS = 14
@@ -38,7 +38,7 @@ def lender_funds_usd6(share_price_usd6: int) -> int:
 
 
 def principal_down(streaming_usd6: int, supply: int, share_price_usd6: int) -> int:
-    """The loan's principal in whole cents, given the income that is yet to stream to all shares."""
+    """Size the loan as 3/4 of the pledged shares' part of `streaming_usd6`, in whole cents."""
     certain = streaming_usd6 * PLEDGED_SHARES * SHARE // supply
     return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // _CENT_USD6 * _CENT_USD6
 
@@ -72,8 +72,8 @@ class DemoShareLoan:
         self._is_released = False
 
     async def borrow(self) -> None:
-        """Take the loan, unless it exists or no income is streaming. The figures must not be
-        stale."""
+        """Take the loan, unless it is already taken or no income is streaming. The cluster's
+        figures must be up to date."""
         chain, loans = self._chain, self.contract
         if self.wallet is not None or not await chain.retry(self._principal):
             return

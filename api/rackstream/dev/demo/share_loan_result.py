@@ -1,4 +1,4 @@
-"""The result of the demo's loan against shares, on chain and in an exact model."""
+"""Reads the result of the demo's loan against shares, and checks it against an exact model."""
 
 from __future__ import annotations
 

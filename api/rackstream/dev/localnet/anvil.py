@@ -28,7 +28,7 @@ MNEMONIC = "test test test test test test test test test test test junk"
 _TIMEOUT_SECONDS = 30.0
 
 RpcCall = tuple[str, Sequence[object]]
-"""A method of JSON-RPC and its parameters."""
+"""A JSON-RPC method and its parameters."""
 
 
 class NodeGone(Exception):
@@ -36,7 +36,7 @@ class NodeGone(Exception):
 
 
 class RpcRefused(Exception):
-    """The node answered with an error. `data` is that of a revert, in hexadecimal."""
+    """The node answered with an error. After a revert, `data` holds the revert data in hex."""
 
     def __init__(self, method: str, error: Any) -> None:
         super().__init__(f"{method}: {error.get('message', error)}")
@@ -44,7 +44,7 @@ class RpcRefused(Exception):
 
 
 def rpc(port: int, method: str, *parameters: object, timeout: float = _TIMEOUT_SECONDS) -> Any:
-    """One JSON-RPC request to a node on this machine. Raises NodeGone or RpcRefused."""
+    """Send one JSON-RPC request to a node on this machine. Raises NodeGone or RpcRefused."""
     return _result(method, _post(port, _request(method, parameters, 1), timeout))
 
 
@@ -85,8 +85,8 @@ def _result(method: str, answer: Any) -> Any:
 
 
 def newest_block(state: Path) -> tuple[int, int]:
-    """The number and Unix time of the newest block in a checkpoint. Raises OSError, or ValueError
-    if the file is not a checkpoint."""
+    """Return the number and Unix time of the newest block in a checkpoint file. Raises OSError, or
+    ValueError if the file is not a checkpoint."""
     try:
         headers = [block["header"] for block in json.loads(state.read_bytes())["blocks"]]
         return max((int(header["number"], 16), int(header["timestamp"], 16)) for header in headers)
@@ -95,10 +95,10 @@ def newest_block(state: Path) -> tuple[int, int]:
 
 
 class Anvil:
-    """Anvil on a port, with its checkpoints in the file `state`. A Service.
+    """Runs Anvil as a supervised process, and saves its checkpoints in the file `state`.
 
-    `generation` is increased before each start. Clients that see it change must check which of
-    their transactions are lost.
+    `generation` increases at each start. When it changes, clients must check which of their
+    transactions were lost.
     """
 
     name = "anvil"

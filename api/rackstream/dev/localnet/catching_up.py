@@ -1,4 +1,4 @@
-"""Brings the chain of `rackstream up` to the present.
+"""Advances the chain of `rackstream up` from the past to the present.
 
 The functions take two callbacks. `settle` makes the lease customers pay for epochs that have become
 final. `counted` returns the newest final epoch.

@@ -24,7 +24,7 @@ IDLE_WATTS, MAX_WATTS = 100, 700
 CUSTOMER_FUNDS_USD6 = 10**9 * USD
 
 INFERENCE_FUNDS_USD6 = 100_000 * USD
-"""Deposit of each customer that pays by voucher, and the limit of its session key."""
+"""The amount that each voucher customer deposits. It is also its session key's spending limit."""
 
 MODEL = "rackstream-ngram"
 SLOTS = 64
@@ -58,17 +58,17 @@ class LocalCluster:
     gpus: GpuSet
     spec: ClusterFile
     financing: LocalFinancing | None = None
-    """The financing; None unless this run has offered the shares."""
+    """The cluster's offering and loan. None if this run did not hold the offering."""
 
     def term(self, field: str) -> int:
-        """A numeric field of the specification."""
+        """Return a numeric field of the cluster's specification."""
         value = self.spec.spec[field]
         assert isinstance(value, int)
         return value
 
 
 def gpus_at_once(gpus: GpuSet, until_ms: int) -> int:
-    """The most GPUs that are in service together before a Unix millisecond."""
+    """Return the peak number of GPUs in service at the same time, up to `until_ms`."""
     changes = [(gpu.from_ms, 1) for gpu in gpus] + [(gpu.until_ms, -1) for gpu in gpus]
     return max(accumulate(change for at, change in sorted(changes) if at < until_ms), default=1)
 
@@ -102,8 +102,10 @@ def spec_of(
 
 
 def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
-    """Describe the first cluster. Its GPU count is the most that run at once before `until_ms`.
-    Counting every container of the trace would fail the acceptance test, as they come and go."""
+    """Describe the first cluster. Its GPU count is the peak number of GPUs before `until_ms`.
+
+    A trace's containers come and go. If all were counted, the acceptance test would fail.
+    """
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)
     return ClusterFile("Rackstream Cluster 1", "RACK1", None, OFFERED_SHARES * SHARE, spec, gpus)
@@ -112,7 +114,7 @@ def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
 def opened_of(
     deployment: Deployment, gpus: GpuSet, cluster: ClusterFile, first_epoch: int
 ) -> LocalCluster:
-    """A live cluster with the contracts of a deployment record."""
+    """Build a LocalCluster from the contract addresses in a deployment record."""
     cluster_id = gpus.cluster_id
     contracts = [*deployment.contracts.values(), *deployment.shares.values()]
     return LocalCluster(

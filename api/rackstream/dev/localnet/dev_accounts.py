@@ -21,7 +21,8 @@ DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = r
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
 """If the cluster's shares are offered, ISSUER is its sponsor."""
 LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
-"""These accounts hold two roles: commands sign only with ape's test accounts, and none is free."""
+"""The lead agent and the transfer agent reuse other roles' accounts, because all of ape's twenty
+test accounts are taken."""
 _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10
@@ -33,8 +34,8 @@ _HARDENED = 1 << 31
 
 @cache
 def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
-    """Key and chain code at a path of the mnemonic (BIP-39, BIP-32). Importing eth_account for this
-    would take longer than the whole set-up."""
+    """Derive the private key and chain code at a path (BIP-39, BIP-32). eth_account could do this,
+    but importing it takes longer than the whole set-up."""
     if not path:
         seed = hashlib.pbkdf2_hmac("sha512", MNEMONIC.encode(), b"mnemonic", 2_048)
         digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
@@ -127,10 +128,10 @@ def kyc_provider() -> Signer:
 
 
 def session_keys(count: int) -> tuple[Account, ...]:
-    """The customers' session keys, which sign vouchers."""
+    """Return the session keys with which the customers sign vouchers."""
     return _accounts(_FIRST_SESSION, tuple(f"session-{n}" for n in range(1, count + 1)))
 
 
 def agents(count: int) -> tuple[Account, ...]:
-    """The accounts of the GPU node agents, at most MAX_AGENTS."""
+    """Return the accounts of `count` agents. `count` may be up to MAX_AGENTS."""
     return _accounts(_FIRST_AGENT, tuple(f"agent-{n}" for n in range(1, count + 1)))

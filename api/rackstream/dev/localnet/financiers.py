@@ -46,9 +46,10 @@ class Financiers:
         self._is_accepted = False
 
     async def after_epoch(self) -> None:
-        """Test the GPUs until they pass, then pay for them. In later epochs, book loan payments.
+        """Advance the financing after an epoch. Until the GPUs pass, repeat their acceptance test.
+        When they pass, pay the supplier. After that, book the loan's payments.
 
-        The epoch's report must be in a checkpoint, and its income distributed.
+        The epoch's report must be in a checkpoint, and its income must be distributed.
         """
         if self._is_accepted:
             # This works like `book`, but does not revert if a restarted node lost the income.
@@ -61,7 +62,7 @@ class Financiers:
             await self._lift_lock_up()
 
     async def due_usd6(self, second: int) -> int:
-        """All interest and principal that have fallen due until a Unix second."""
+        """Return the total interest and principal that fell due up to a Unix second."""
         return await self._chain.retry(lambda: self._facility.service_due_usd6(second))
 
     async def pay_out(self) -> None:

@@ -1,7 +1,8 @@
-"""`python -m rackstream.dev.localnet.fork_server MODULE…`: the process behind a `Launcher`.
+"""The fork server that a `Launcher` runs: `python -m rackstream.dev.localnet.fork_server MODULE…`
 
-It imports the modules, then reads one request per line of JSON. For each it forks a child that runs
-a service, and prints the child's process id. It ends when its input does, and so do its children.
+It imports the modules, then reads one JSON request per line. For each request it forks a child that
+runs a service, and prints the child's process id. When its input closes, it exits with its
+children.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, newest_bl
 from rackstream.kit.processes import ProcessFailure, free_ports
 
 _KEPT_STATES: Final = 128
-"""Blocks whose state can be read. Anvil would write older states to disk, which is slow."""
+"""The number of recent blocks whose state is kept. Writing older states to disk would be slow."""
 
 
 @dataclass(frozen=True)

@@ -46,7 +46,7 @@ PRELOADED: Final = (
 
 
 def _can_fork() -> bool:
-    """Whether this is a Linux that has handles for processes (5.3 and later)."""
+    """Whether this system supports process file descriptors (Linux 5.3 and later)."""
     try:
         os.close(os.pidfd_open(os.getpid()))
     except (AttributeError, OSError):
@@ -55,7 +55,8 @@ def _can_fork() -> bool:
 
 
 class Launcher:
-    """A fork server. Use as a context manager, as early as possible and around the supervisor."""
+    """Starts services through a fork server. Enter it as early as possible, so that its imports
+    overlap with other work, and leave it only after the services have stopped."""
 
     def __init__(self) -> None:
         self._server: subprocess.Popen[bytes] | None = None
@@ -115,7 +116,7 @@ class Launcher:
 
 @dataclass
 class PythonProgram(Program):
-    """A program whose command is `python -m MODULE`, started by a launcher."""
+    """A program that runs `python -m MODULE`. The launcher forks it where possible."""
 
     launcher: Launcher = field(kw_only=True)
 

@@ -1,4 +1,4 @@
-"""The operators behind the standing offers of GPUs: they assign free GPUs to each new lease."""
+"""Simulates the operators in `rackstream up`, which assign free GPUs to each new lease."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _HOST = "gpus.example"
 
 
 class Lessors:
-    """Assigns GPUs to new leases. `clusters` has the operator of each set of GPUs."""
+    """Assigns GPUs to new leases. `clusters` pairs each cluster's GPUs with its operator."""
 
     def __init__(self, actors: Actors, clusters: Sequence[tuple[GpuSet, Account]]) -> None:
         self._actors = actors
@@ -29,7 +29,7 @@ class Lessors:
         self._seen = 0
 
     async def assign(self) -> None:
-        """Assign GPUs to new leases of the built-in offers. Users do so for their own offers."""
+        """Assign GPUs to new leases of the built-in offers. Leases of users' offers are skipped."""
         if not self._clusters:
             return
         chain, platform = self._actors.chain, self._actors.platform

@@ -57,7 +57,7 @@ class Node(Protocol):
 
 
 class ExternalNode:
-    """A node that this command did not start, and for which it keeps no checkpoints."""
+    """A node that the user started. It has no checkpoints, and mines its own blocks."""
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -117,11 +117,11 @@ class LocalChain:
     async def call(
         self, signer: Signer, contract: Contract, function: str, *arguments: object
     ) -> Receipt:
-        """Call a contract's function through `send`."""
+        """Send a transaction that calls a contract's function, and wait until it is mined."""
         return await self.send(signer, contract.address, contract.encode(function, *arguments))
 
     async def checkpoint(self, blocks: int = 0) -> None:
-        """Save the chain, then mine `blocks` empty blocks. No `send` may be under way."""
+        """Save a checkpoint, then mine `blocks` empty blocks. Do not call this during a `send`."""
 
         async def keep() -> None:
             unsaved = list(self._unsaved)
@@ -166,7 +166,8 @@ class LocalChain:
                 raise
 
     async def _restore(self) -> None:
-        """Resend the transactions that the node lost, in order, none before its original time."""
+        """Resend, in order, the transactions that the node lost in a restart. The clock is first
+        moved to each transaction's original time."""
         generation = self.node.generation
         for sent in self._unsaved:
             if await self.client.receipt(sent.signed.hash) is not None:
@@ -209,5 +210,6 @@ class LocalChain:
         raise ContractReverted("Unknown", {"transaction": "0x" + receipt.tx_hash.hex()})
 
     async def _next_nonce(self, sender: Address) -> int:
-        """The sender's next nonce. A user may also have sent from this account."""
+        """Return the sender's next nonce. The node is asked too, as a user may share the
+        account."""
         return max(self._nonces.get(sender, 0), await self.client.nonce_of(sender))

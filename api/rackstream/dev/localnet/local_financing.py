@@ -17,10 +17,10 @@ from rackstream.types import BPS, Address
 SUBSCRIPTIONS = dict(
     zip(dev_accounts.HOLDERS, (400_000, 250_000, 200_000, 100_000, 50_000), strict=False)
 )
-"""Whole shares of the first five holders. The sixth one buys from the others."""
+"""The whole shares that the first five holders subscribe. The sixth buys from them later."""
 
 REFUNDED_SHARES = 50_000
-"""Subscribed by the investor whose attestation is revoked before the shares are issued."""
+"""The shares subscribed by the investor who loses admission and is refunded."""
 
 OFFERED_SHARES = sum(SUBSCRIPTIONS.values()) + REFUNDED_SHARES
 
@@ -31,7 +31,7 @@ OFFERING_SECONDS = OPEN_SECONDS + ALLOTMENT_SECONDS + SECONDS_A_DAY
 ON_ORDER_BPS = 3_000
 
 LOAN_BPS = 1_000
-"""The loan's part of the GPUs' price."""
+"""The fraction of the GPUs' price that the loan pays, in basis points."""
 RATE_BPS, PERIODS, REPAYMENT = 900, 60, "level"
 TABLE = REPAYMENTS[REPAYMENT](RATE_BPS, PERIODS)
 _LENDERS_BPS = dict(zip(dev_accounts.LENDERS, (6_000, 4_000), strict=True))

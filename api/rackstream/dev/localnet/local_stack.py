@@ -89,10 +89,10 @@ _COLLECT_SECONDS = 2
 _DISTRIBUTE_SECONDS = 3
 
 _DELIVERY_SECONDS = 30 * SECONDS_A_DAY
-"""The time after going live in which GPUs can be accepted and money can be lent."""
+"""The period after going live in which GPUs can be accepted and money can be lent."""
 
 REQUESTS = 1_000
-"""Number of different requests, which are repeated."""
+"""The number of distinct requests that the customers send in a loop."""
 
 _TRIAL = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS) + 1)[-1]
 """A session key of the first customer, for users who try out the gateway."""
@@ -159,7 +159,7 @@ class _Run:
     ) -> None:
         self._options, self._saved, self._supervisor = options, saved, supervisor
         self._output, self._say = output, say
-        # With a real model server, show one short screen without the other clusters.
+        # # With a real model server, the output is short and omits the built-in clusters.
         self._tell = say if options.sale is None else lambda _: None
         self._state = options.workspace.state
         if options.sale is not None:
@@ -432,7 +432,7 @@ def _next_hour(now: int) -> int:
 
 
 def _anchor(now: int) -> int:
-    """The time of the first sample on our own chain."""
+    """Return the Unix second of the first sample: CATCH_UP_EPOCHS full hours before `now`."""
     return (now // EPOCH_SECONDS - CATCH_UP_EPOCHS) * EPOCH_SECONDS
 
 
@@ -515,8 +515,7 @@ def _node(
 def _database(
     options: Options, supervisor: Supervisor, launcher: Launcher, ending: ExitStack, now: int
 ) -> Iterator[Callable[[str], str]]:
-    """Run PostgreSQL during the `with` block. Yields a function from a database's name to its
-    URL."""
+    """Run PostgreSQL during the `with` block. Yields a function that returns a database's URL."""
     if options.database_url is not None:
         external = ExternalPostgres(options.database_url, f"rackstream_up_{now}")
         ending.callback(external.drop)

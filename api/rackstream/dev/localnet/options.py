@@ -12,7 +12,7 @@ from rackstream.tables.options import layout_option
 
 
 def _price_option(default: str, about: str) -> Callable[[Any], Any]:
-    """A price option that passes `price_usd6` to its command, in 10⁻⁶ dollars."""
+    """Create the `--price` option. The command receives it as `price_usd6`."""
     text = f"Dollars that customers pay for a leased GPU-hour that was busy{about}."
     return click.option(
         "--price", "price_usd6", default=default, show_default=True, type=SixDecimals(), help=text
@@ -30,7 +30,6 @@ requests_option = click.option(
     help="Requests to a language model that customers send and pay for: a table with"
     " times, input tokens and output tokens. Default: synthetic requests.",
 )
-"""An option that passes `requests` to its command: a file, or None."""
 
 trace_layout_option = layout_option("time=NAME,value=NAME,gpu=NAME", "--trace-layout")
 requests_layout_option = layout_option("time=NAME,input=NAME,output=NAME", "--requests-layout")

@@ -29,8 +29,8 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import EPOCH_SECONDS
 
 CONFIRMATIONS = 10
-"""Blocks until the gateway treats a collection as final. It exceeds the blocks between checkpoints.
-The next collection waits for finality, so this also sets how often income arrives."""
+"""The blocks until the gateway treats a collection as final. This must exceed the blocks between
+checkpoints. The gateway collects again only then, so this also sets how often income arrives."""
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
@@ -43,9 +43,9 @@ _BACKLOG_SECONDS = 15
 _BUY_SECONDS = 3
 """Pause between two rounds of the customers' requests."""
 _SPENT_USD6_PER_SECOND = 2_000
-"""Customers spend twice the first cluster's cost and interest, so holders always get income."""
+"""The customers' spending rate. It is twice the first cluster's costs, so holders always earn."""
 _STARTING_SECONDS = 60
-"""The services' start-up time. Customers' first round also covers the cost accrued in it."""
+"""The time that the services need to start. The customers' first requests pay for its costs too."""
 
 
 class LeasePayments:
@@ -146,8 +146,8 @@ async def keep_running(
 async def _buy(
     customers: InferenceCustomers, requests: Sequence[LlmRequest], say: Callable[[str], None]
 ) -> None:
-    """Replay the recorded requests for ever. Pause while spending by voucher exceeds a fixed amount
-    per second; x402 payments do not count."""
+    """Replay the recorded requests endlessly. Pause whenever spending by voucher exceeds the target
+    rate. Payments by x402 do not count towards that rate."""
     paid_until, spent_usd6 = time.monotonic() - _STARTING_SECONDS, 0
     for request in cycle(requests):
         try:

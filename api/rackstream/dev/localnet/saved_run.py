@@ -48,8 +48,8 @@ class StateRefused(ProcessFailure):
 
 @dataclass(frozen=True)
 class OwnCluster:
-    """The cluster made of this machine's GPUs, in service from the Unix second `since`. If `uuids`
-    is empty, it has one synthetic GPU."""
+    """The cluster that consists of this machine's GPUs. `since` is its start in Unix seconds. If
+    `uuids` is empty, the cluster has one synthetic GPU."""
 
     cluster_id: int
     since: int
@@ -81,7 +81,7 @@ class SavedRun:
 
 
 def load(workspace: Workspace) -> SavedRun | None:
-    """The run to continue; None if there is none. Raises StateRefused."""
+    """Load the run to continue, or return None if there is none. Raises StateRefused."""
     state = workspace.state
     if not state.exists() or not any(state.iterdir()):
         return None
@@ -158,7 +158,7 @@ def _records(workspace: Workspace) -> Path:
 
 
 def _contracts(release: str | None = None) -> str:
-    """A digest of all contracts' interfaces, by default in the newest release."""
+    """Hash the ABIs of all contracts in a release (default: the newest)."""
     return to_hex(keccak256(json.dumps(raw_abis(release), sort_keys=True).encode()))
 
 

@@ -34,16 +34,16 @@ HOST = "127.0.0.1"
 _READY_PATIENCE_SECONDS = 90.0
 
 _MIN_REPORTER_POLL_MS = 120
-"""The reporters' minimum polling interval. It limits load, because they read the chain's state for
-each block they see. Batches and proposals are not delayed: they trigger an immediate read."""
+"""The reporters' minimum polling interval, which limits their reads of the chain. It does not delay
+batches and proposals, because those trigger an immediate read."""
 
 
 @dataclass(frozen=True)
 class Telemetry:
-    """A cluster's GPUs, its agents and the trace that they replay (None: the synthetic one).
+    """Configures a cluster's agents: their GPUs, and the trace to replay (None: a synthetic one).
 
-    Until `silent_until_ms` no agent was running: missing samples before that are downtime. With
-    `is_measured`, the agent reads this machine's GPUs instead.
+    Agents send no samples before `silent_until_ms`, so that time counts as downtime. With
+    `is_measured`, the agent reads this machine's GPUs instead of a trace.
     """
 
     gpus: GpuSet
@@ -121,7 +121,7 @@ class Endpoint:
 
 
 def database_name(account: Account) -> str:
-    """The database of the service that has this account."""
+    """Return the name of the database of the service that uses this account."""
     return account.name.replace("-", "_")
 
 
@@ -130,7 +130,7 @@ DATABASES = tuple(map(database_name, (*dev_accounts.REPORTERS, dev_accounts.GATE
 
 
 def migrate(launcher: Launcher, logs: Path, url: str) -> None:
-    """Migrate a database in another process. If that fails, its service tries again."""
+    """Migrate a database in a separate process. After a failure, the service migrates it later."""
     program = PythonProgram(
         "migration",
         [sys.executable, "-m", "rackstream.dev.localnet.migration"],
@@ -190,7 +190,8 @@ class ServiceProcesses:
 
     @contextmanager
     def starting_gateway(self, gateway: GatewayOptions, web: WebOptions | None) -> Iterator[None]:
-        """Start the gateway while the `with` block runs, and the n-gram server if it has a port."""
+        """Start the gateway, and the n-gram model's server if needed. They start up while the
+        `with` block runs, and are ready when it ends."""
         programs = [self._upstream(gateway)] if gateway.upstream_port else []
         programs.append(self._gateway(gateway, web))
         with self._starting(programs):
@@ -200,14 +201,15 @@ class ServiceProcesses:
 
     @contextmanager
     def starting_web(self, web: WebOptions, gateway: GatewayOptions) -> Iterator[None]:
-        """Start the web pages while the `with` block runs."""
+        """Start the web server. It starts up while the `with` block runs, and is ready when it
+        ends."""
         program = self._web(web, gateway)
         with self._starting([program]):
             yield
             program.wait_until_ready()
 
     def start_agents(self, cluster: Telemetry) -> None:
-        """Send the working reporters a cluster's GPU manifest, and start its agents."""
+        """Send a cluster's GPU manifest to the reporters, then start the cluster's agents."""
         for endpoint in self.reporters:
             self._give_manifest(endpoint, cluster.gpus)
         self._start([self._agent(number, cluster) for number in range(len(cluster.agents))])
@@ -376,7 +378,8 @@ class ServiceProcesses:
         return self._program(account.name if account else module, module, environment, probe)
 
     def _program(self, name: str, module: str, environment: dict[str, str], probe: str) -> Program:
-        """Describe a service. It is ready when the URL `probe` answers, or at once without one."""
+        """Describe a service's process. It counts as ready when the URL `probe` answers, or at once
+        if `probe` is empty."""
         return PythonProgram(
             name,
             [sys.executable, "-m", f"rackstream.{module}"],

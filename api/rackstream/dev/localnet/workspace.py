@@ -1,4 +1,5 @@
-"""The output folder of `rackstream demo` and `rackstream up`, for one command at a time."""
+"""The output folder of `rackstream demo` and `rackstream up`. Only one command may use it at
+once."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ from rackstream.kit.processes import ProcessFailure, signals_deferred
 
 @dataclass(frozen=True)
 class Workspace:
-    """The folder `output`, with a command's results, logs and process state."""
+    """A command's output folder, which holds its results, its logs and its services' state."""
 
     output: Path
 
@@ -44,8 +45,8 @@ def clear(folder: Path, keep: str = "") -> None:
 
 @contextmanager
 def clearing(folder: Path) -> Iterator[None]:
-    """Empty the folder at once, and delete its old files while the `with` block runs, because
-    deleting a database's files takes seconds."""
+    """Replace the folder with an empty one. The old files are deleted in the background while the
+    `with` block runs, because deleting a database takes seconds."""
     trash = folder.with_name(f".{folder.name}.old")
     trash.mkdir(exist_ok=True)
     if not folder.is_symlink():

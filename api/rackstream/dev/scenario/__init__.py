@@ -1,1 +1,1 @@
-"""Years of a cluster's life on a local chain."""
+"""Simulates years of a cluster's life with the real contracts, on a local chain."""

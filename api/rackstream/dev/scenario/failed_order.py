@@ -1,4 +1,4 @@
-"""An offering whose GPUs never arrive. The subscribers get what the supplier returns."""
+"""Runs the scenario in which the GPUs never arrive, and the subscribers are refunded."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from rackstream.dev.scenario.quiet_chain import call
 
 
 def fail_order(offered: OfferedCluster) -> LifeOutcome:
-    """Let the time for the delivery pass, and refund everybody. Raises ModelDiffers."""
+    """Advance to the delivery deadline, and refund all subscribers. Raises ModelDiffers."""
     started = time.monotonic()
     plan, chain, cluster = offered.plan, offered.chain, offered.cluster_id
     sold = plan.shares * plan.share_price_usd6

@@ -1,4 +1,4 @@
-"""A vote of the holders on calls of the Vehicle, day by day within one month."""
+"""Runs a holders' vote in a scenario, day by day within one month."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _DELEGATE_DAY, _PROPOSE_DAY, _VOTE_DAY, _EXECUTE_DAY = 1, 2, 6, 13
 """Voting begins 3 days after the proposal, and lasts 7."""
 
 ACT_DAY: Final = _EXECUTE_DAY + 14
-"""The day on which the Vehicle's notice period ends."""
+"""The day of the month from which the Vehicle can execute the approved calls."""
 
 _AGAINST, _FOR = 0, 1
 
@@ -24,8 +24,8 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """A vote that the largest holder proposes. The two largest holders vote for it, the third
-    against, and the rest abstain. In a vote that fails, the sides are reversed."""
+    """A vote on a proposal by the largest holder. The two largest holders vote for it, the third
+    votes against, and the rest abstain. With `refuses`, the three vote the other way."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class HolderVote:
         return sum(voter.shares for voter, choice in self._ballots if choice == support)
 
     def calls_on(self, day: int) -> list[PlannedCall]:
-        """The transactions at the end of a day of the month, counted from 1."""
+        """Return the transactions to send on a day of the month. The first day is 1."""
         share, governor = self._offered.share, self._offered.governor
         ballots = [(voter.account.address, choice) for voter, choice in self._ballots]
         if day == _DELEGATE_DAY:
@@ -71,7 +71,7 @@ class HolderVote:
         return []
 
     def counted(self) -> tuple[int, int]:
-        """The governor's count for and against, in 10⁻⁶ shares."""
+        """Read the votes for and against from the governor contract, in 10⁻⁶ shares."""
         [(against, in_favour, _)] = self._offered.chain.read(
             (self._offered.governor, "proposalVotes", (self._id,))
         )

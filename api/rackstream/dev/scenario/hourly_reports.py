@@ -21,11 +21,12 @@ from rackstream.types import Address, ClusterId, Digest, Epoch
 
 _POST: Final = keccak256(b"postReport((uint32,uint32,uint32,bytes32),uint256[],bytes)")[:4]
 _SIZE: Final = 4 + 12 * 32
-"""Bytes of a call with one cluster's figures and one signature."""
+"""The size in bytes of a `postReport` call with one cluster's figures and one signature."""
 
 
 def _relay(oracle: str) -> bytes:
-    """Bytecode that sends the data after it to the oracle in calls of _SIZE bytes, or reverts."""
+    """Build bytecode that splits the data appended to it into calls of _SIZE bytes, and sends each
+    call to the oracle. It reverts if any call fails."""
     size = b"\x61" + _SIZE.to_bytes(2)
 
     def code(end: int, failed: int, length: int) -> bytes:
@@ -59,7 +60,7 @@ class HourlyReports:
     def post(
         self, sender: Address, first: int, count: int, energy_wh: int, *, busy_bps: int, down: bool
     ) -> PlannedCall:
-        """A transaction with the reports of `count` epochs. All GPUs are in the same state."""
+        """Build one transaction that posts `count` epochs' reports, all with the same figures."""
         seconds = self.gpus * HOUR
         available = 0 if down else seconds
         used = available * busy_bps // BPS

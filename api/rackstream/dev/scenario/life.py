@@ -69,11 +69,11 @@ from rackstream.errors import RackstreamError
 from rackstream.features.offerings.contract import Office
 
 OnDay = Callable[[int], None]
-"""Called after each day, with the number of its month; 0 is the acceptance test."""
+"""A callback that runs after each day. It receives the month; month 0 is the acceptance test."""
 
 _HOURS: Final = DAY // HOUR
 _MIN_DEPOSIT_BPS: Final = 1_000
-"""A facility refuses a first deposit below this part of its principal, or below a dollar."""
+"""The minimum first deposit into a loan, as a fraction of its principal, in basis points."""
 
 _REASON: Final = keccak256(b"coverage below the loan agreement's")
 
@@ -101,14 +101,14 @@ class _Totals:
 
 @dataclass(frozen=True)
 class _Opening:
-    """The call that opens a refinancing, and the most that it lends."""
+    """The call that opens a refinancing loan, and that loan's maximum principal."""
 
     call: VehicleCall
     limit_usd6: int
 
 
 class Life:
-    """A cluster from its delivery on. Call `run` once."""
+    """Runs a cluster's life from the delivery of its GPUs. Call `run` only once."""
 
     def __init__(self, offered: OfferedCluster, on_day: OnDay) -> None:
         self._offered, self._on_day = offered, on_day
@@ -122,7 +122,7 @@ class Life:
         """The month in which the last auction was opened."""
         self._floors: list[int] = []
         self._waiting: list[PlannedCall] = []
-        """Transactions of the next block."""
+        """The transactions queued for the next block."""
         self._votes: list[HolderVote] = []
         self._dismissed_usd6: int | None = None
         """The amount that the first operator had withdrawn when it was replaced."""
@@ -184,7 +184,7 @@ class Life:
         self._model.report(hours, energy_wh, self._plan.gpus if is_down else 0)
 
     def _pay(self, month: int, refinancing: _Opening | None = None) -> None:
-        """Customers pay, the waterfall distributes, lenders book."""
+        """Run a payday: customers pay, income is distributed, and loan payments are booked."""
         income, model = self._plan.income_usd6(month), self._model
         if income:
             arguments = (self._cluster, income, int(IncomeKind.LEASE), bytes(32))
@@ -218,7 +218,7 @@ class Life:
     # -------------------------------------------------------------- decisions
 
     def _propose_replacement(self, month: int) -> Sequence[VehicleCall]:
-        """Start the vote on the operator, if this is its month. The sponsor objects."""
+        """Start the vote to replace the operator, if it is planned for this month."""
         if self._plan.outage is None or self._plan.outage.vote_month != month:
             return ()
         authority, role = self._platform.authority, roles.over(roles.OPERATOR, self._cluster)
@@ -232,8 +232,8 @@ class Life:
         return calls
 
     def _replace_operator(self, calls: Sequence[VehicleCall]) -> None:
-        """Replace the operator. It first withdraws its earnings, or its successor would get
-        them."""
+        """Replace the operator. The old one first withdraws its earnings, which would otherwise go
+        to its successor."""
         self._dismissed_usd6 = self._model.operator_earned
         if self._dismissed_usd6:
             self._waiting.append(self._withdrawal(OPERATOR))
@@ -263,7 +263,7 @@ class Life:
         self._equal(f"month {month}", {"the holders' veto": (missing == Office.HOLDERS, True)})
 
     def _propose_refinancing(self, month: int) -> _Opening | None:
-        """Start the vote on the new loan, if this is its month. Sponsor and trustee agree."""
+        """Start the vote on the refinancing loan, if it is planned for this month."""
         if self._plan.refinancing is None or self._plan.refinancing.month != month:
             return None
         (old, spare, *_), payday = self._offered.facilities, self._now + MONTH_SECONDS
@@ -277,8 +277,7 @@ class Life:
         return _Opening(opens, limit)
 
     def _refinance(self, agreed: _Opening) -> None:
-        """Refinance the debt that is left after the payday, unless the new facility would
-        refuse."""
+        """Refinance the remaining debt, unless that amount is outside the new loan's limits."""
         debt = self._model.loans[0].owed(self._now)
         if not max(USD, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS) <= debt <= agreed.limit_usd6:
             return
@@ -291,8 +290,7 @@ class Life:
         self._refinanced_usd6 = self._model.refinance(self._now)
 
     def _decide_sweep(self, result: MonthResult) -> None:
-        """Start or end the cash sweep after a payday. The order is mined with the next day's
-        reports."""
+        """Start or end the cash sweep, depending on the month's debt service coverage."""
         if not self._plan.coverage_bps or result.coverage_bps is None:
             return
         before = [loan.is_swept for loan in self._model.loans]
@@ -353,7 +351,7 @@ class Life:
     # -------------------------------------------------------------- the end
 
     def _settle(self) -> LifeOutcome:
-        """Let everything stream out, pay everybody, and count the dollars."""
+        """Let the income stream end, pay everybody out, and check all balances."""
         if self._sale is not None:
             # The hour in which the cluster retired is the last one that is measured.
             self._report(1, len(self._months))
@@ -446,8 +444,8 @@ class Life:
     def _compare(
         self, month: int, income: int, streamed: Sequence[int], is_default: bool
     ) -> MonthResult:
-        """Compare the contracts with the model, and return the month's result. `streamed` is the
-        holders' earlier income."""
+        """Compare the contracts with the model, and return the month's result. `streamed` has each
+        holder's income before this payday."""
         offered, model, now = self._offered, self._model, self._now
         waterfall, plan = self._platform.waterfall, self._plan
         state, (_, assigned, _), *incomes = offered.chain.read(
@@ -522,7 +520,8 @@ class Life:
         return result
 
     def _compare_outlook(self) -> None:
-        """Compare with an outlook, up to the first default: an outlook does not model auctions."""
+        """Check that the investors' outlook predicts each month's result. Stop at the first
+        default, because the outlook does not model auctions."""
         for month, (payday, _) in zip(self._months, projected(self._plan), strict=False):
             figures = {
                 "the operator's money": (month.operator, payday.operator_usd6),

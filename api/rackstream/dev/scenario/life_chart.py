@@ -1,4 +1,4 @@
-"""A scenario's picture: cash by seniority, debt, coverage, and what a share earned."""
+"""Draws a scenario's chart: who got the cash, debt, debt service coverage, and income per share."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def _facts(outcome: LifeOutcome) -> str:
 
 
 def _scale(largest: int) -> tuple[int, str]:
-    """The unit of an axis for amounts of up to `largest`, with its name."""
+    """Choose an axis unit, such as million dollars. Return its size and its name."""
     for unit, name in (
         (10**9, "billion dollars"),
         (10**6, "million dollars"),
@@ -107,7 +107,7 @@ def _months(axes: Any, outcome: LifeOutcome) -> list[int]:
 
 
 def _shade(axes: Any, outcome: LifeOutcome) -> None:
-    """Mark the months without GPUs, with a cash sweep, and in default."""
+    """Shade the months with an outage, a cash sweep or a default."""
     for is_marked, colour, name in (
         ([outcome.plan.is_down(month.number) for month in outcome.months], MUTED, "GPUs down"),
         ([month.is_swept for month in outcome.months], ORANGE, "cash sweep"),
@@ -194,7 +194,7 @@ def _coverage(axes: Any, outcome: LifeOutcome) -> None:
 
 
 def _share(axes: Any, outcome: LifeOutcome) -> None:
-    """Draw a share's income so far against its price."""
+    """Draw a share's cumulative income, with its price as a line for comparison."""
     plan, numbers = outcome.plan, _months(axes, outcome)
     earned = [
         usd6 / plan.shares / USD for usd6 in accumulate(month.holders for month in outcome.months)

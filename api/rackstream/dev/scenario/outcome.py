@@ -40,7 +40,7 @@ class MonthResult:
 
 @dataclass(frozen=True)
 class InvestorResult:
-    """An investor's payment, income, proceeds from the GPUs' sale, and refund."""
+    """What an investor paid, and what it received as income, sale proceeds and refunds."""
 
     name: str
     shares: int
@@ -63,7 +63,7 @@ class LenderResult:
 
 @dataclass(frozen=True)
 class VoteResult:
-    """A vote of the holders, in whole shares."""
+    """The result of a holders' vote. Votes are counted in whole shares."""
 
     month: int
     subject: str
@@ -134,6 +134,6 @@ class LifeOutcome:
 
     @property
     def paid_back_bps(self) -> int:
-        """The investors' receipts, in 1/10,000 of their payments."""
+        """The total that investors received, in basis points of the total that they paid."""
         paid = sum(investor.paid for investor in self.investors)
         return sum(investor.received for investor in self.investors) * BPS // paid

@@ -1,5 +1,7 @@
-"""Runs a plan in the exact model alone, without contracts. This can show the effect of a reserve
-for operating cost and debt service, a feature that the contracts lack."""
+"""Runs a scenario in the exact model alone, to show the effect of a payment reserve.
+
+Such a reserve would hold money back for operating cost and debt service. The contracts have none.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ def reserve_results(plan: LifePlan) -> tuple[ReserveResult, ...]:
 
 
 def monthly_need_usd6(plan: LifePlan) -> int:
-    """The most that a month's operation can cost, and the first payments of all loans."""
+    """Return a month's maximum operating cost, plus the first monthly payment of each loan."""
     operator = LifeModel(plan.cost_terms, 0, (USD,)).operator_due(MONTH_SECONDS)
     return operator + sum(loan.lent_at(0).due(MONTH_SECONDS) for loan in plan.loans)
 

@@ -31,11 +31,11 @@ MAX_MONTHS: Final = 120
 MAX_LOANS: Final = 4
 MAX_RIVALS: Final = 3
 MIN_RAISE_BPS: Final = 200
-"""A bid must exceed the leading one by this part of it, and by at least a dollar."""
+"""The minimum by which a bid must exceed the leading bid, in basis points. It is at least $1."""
 
 MAX_LTV_BPS: Final = 6_500
-"""The limit of all loans together, as a part of the hardware's value. That value falls evenly over
-LIFE_SECONDS."""
+"""The maximum total of all loans, in basis points of the hardware's value. That value falls
+linearly to zero over LIFE_SECONDS."""
 
 MAX_USD6: Final = 10**18
 """The most income that a cluster can have over its life, and the highest price of its GPUs."""
@@ -63,7 +63,7 @@ class LifeEnding(StrEnum):
 
 @dataclass(frozen=True)
 class LoanPlan:
-    """A loan in equal monthly payments."""
+    """A loan that is repaid in equal monthly payments."""
 
     principal_usd6: int
     rate_bps: int
@@ -76,7 +76,7 @@ class LoanPlan:
 
 @dataclass(frozen=True)
 class RentFrom:
-    """The rent of a GPU-hour from a month on; the first month is 1. At 0, the GPUs stand idle."""
+    """The rent per GPU-hour from `month` on, counting from 1. A rent of 0 means idle GPUs."""
 
     month: int
     usd6: int
@@ -93,7 +93,7 @@ class Outage:
 
 @dataclass(frozen=True)
 class Refinancing:
-    """At the end of `month`, a new loan in equal payments repays the most senior one."""
+    """A new loan that repays the most senior loan at the end of `month`."""
 
     month: int
     rate_bps: int
@@ -252,7 +252,8 @@ class LifePlan:
 
     @property
     def facilities(self) -> tuple[LoanPlan, ...]:
-        """The loans by seniority. A refinancing loan comes second, and starts with nothing lent."""
+        """All loans, most senior first. A refinancing loan ranks second, and has no principal
+        yet."""
         if self.refinancing is None:
             return self.loans
         spare = LoanPlan(0, self.refinancing.rate_bps, self.refinancing.payments)
@@ -263,7 +264,7 @@ class LifePlan:
         return sum(loan.principal_usd6 for loan in self.loans)
 
     def is_down(self, month: int) -> bool:
-        """Whether no GPU runs in a month."""
+        """Whether all GPUs are down in this month."""
         return self.outage is not None and self.outage.month <= month <= self.outage.vote_month
 
     def rent_usd6(self, month: int) -> int:
@@ -273,7 +274,7 @@ class LifePlan:
         return next((rent.usd6 for rent in reversed(self.rents) if rent.month <= month), 0)
 
     def busy_bps(self, month: int) -> int:
-        """The part of a month in which the GPUs work. Month 0 is their test, at full power."""
+        """Return the GPUs' utilisation in a month. In month 0, the acceptance test, it is 100 %."""
         if month == 0:
             return BPS
         return self.utilisation_bps if self.rent_usd6(month) else 0
@@ -302,7 +303,7 @@ class LifePlan:
         return paid - sum(map(self.earned_usd6, range(1, payday + 1)))
 
     def earned_usd6(self, month: int) -> int:
-        """The rent of a month, whenever it is paid."""
+        """Return the rent earned in a month, regardless of when customers pay it."""
         return self.gpus * MONTH_HOURS * self.rent_usd6(month) * self.utilisation_bps // BPS
 
 
@@ -313,7 +314,7 @@ def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -
 
 
 def _typed(value: int, unit: int) -> str:
-    """Format a number of 1/unit as people type it."""
+    """Format `value / unit` as a decimal number without trailing zeros."""
     whole, part = divmod(value, unit)
     decimals = f"{part:0{len(str(unit)) - 1}d}".rstrip("0") if part else ""
     return f"{whole:,}.{decimals}" if decimals else f"{whole:,}"

@@ -1,4 +1,4 @@
-"""The scenarios that come with the product."""
+"""The built-in scenarios of `rackstream scenario NAME`."""
 
 from __future__ import annotations
 
@@ -92,4 +92,3 @@ PRESETS: Final[Mapping[str, LifePlan]] = {
         months_in_advance=12,
     ),
 }
-"""The scenarios of `rackstream scenario NAME`."""

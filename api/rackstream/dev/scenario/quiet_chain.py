@@ -37,7 +37,7 @@ _TIMEOUT_SECONDS: Final = 120
 
 @dataclass(frozen=True)
 class PlannedCall:
-    """A transaction. Without `to`, `data` runs as a new contract's constructor."""
+    """A transaction to send. If `to` is None, it creates a contract."""
 
     sender: Address
     to: str | None
@@ -52,7 +52,7 @@ def call(sender: Address, contract: Contract, function: str, *arguments: object)
 
 
 class QuietChain:
-    """Mines only when told to. Every transaction must succeed."""
+    """A chain that mines a block only on request, and raises an error if a transaction fails."""
 
     def __init__(self, port: int) -> None:
         self.url = f"http://{HOST}:{port}"
@@ -89,7 +89,8 @@ class QuietChain:
                 raise self.refusal_of(call)
 
     def refusal_of(self, failed: PlannedCall) -> ContractReverted:
-        """Simulate a call on the newest state. Return its revert error, or else "Unknown"."""
+        """Simulate a call at the newest block, and return the error with which it reverts. If it
+        does not revert, the error is named "Unknown"."""
         request = {"from": failed.sender, "data": "0x" + failed.data.hex()}
         if failed.to is not None:
             request["to"] = failed.to
@@ -119,7 +120,7 @@ class QuietChain:
 
 @contextmanager
 def quiet_chain(folder: Path, genesis_time: int) -> Iterator[QuietChain]:
-    """Start both nodes, and stop them at the end. Their logs are in `folder`."""
+    """Run the two Anvil nodes during the `with` block. Their logs go to `folder`."""
     empty_port, port = free_ports(2)
     empty = Anvil(
         empty_port, folder / "anvil.json", folder / "empty.log", genesis_time=genesis_time

@@ -54,8 +54,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Whether the report should compare payment reserves. They matter only with rent in advance,
-    and can be modelled only without sales, cash sweeps and votes."""
+    """Whether to report the effect of payment reserves. They matter only if rent is paid in
+    advance. Their model does not cover sales, cash sweeps and votes."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

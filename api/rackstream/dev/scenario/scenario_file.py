@@ -103,7 +103,7 @@ class _Table:
         return self._scaled(*self._take(field, default), unit)
 
     def numbers(self, field: str, unit: int) -> tuple[int, ...]:
-        """An optional list of such numbers."""
+        """Read an optional list of decimal numbers, each multiplied by `unit`."""
         name, value = self._take(field, [])
         if not isinstance(value, list):
             raise Malformed(name, value, "a list of numbers")
@@ -144,7 +144,7 @@ def read_plan(path: Path) -> LifePlan:
 
 
 def parse_plan(document: Mapping[str, object]) -> LifePlan:
-    """A scenario from the fields of its file. Raises InvalidInput."""
+    """Build a scenario from the parsed content of its file. Raises InvalidInput."""
     top = _Table("", document)
     gpus, shares, rent = top.table("gpus"), top.table("shares"), top.table("rent")
     loans, prices = top.tables("loans", []), rent.tables("perGpuHour")

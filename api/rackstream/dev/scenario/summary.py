@@ -1,4 +1,4 @@
-"""A scenario's result on one screen, and as JSON."""
+"""Prints a scenario's result on one screen, and converts it to JSON."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from rackstream.formatting import dollars
 from rackstream.kit.cli.json_output import camel_case
 
 WIDTH: Final = 88
-"""The maximum columns, however wide the terminal is."""
+"""The maximum width of the output, in characters."""
 
 _MONTHS_A_YEAR: Final = 12
 
@@ -30,7 +30,7 @@ def print_summary(
     files: Mapping[str, Path],
     output: Console,
 ) -> None:
-    """Print everybody's payments and receipts, the years, the problems, and the model's verdict."""
+    """Print who paid and received what, a table by year, notes, and the result of the checks."""
     width = min(output.width, WIDTH)
     plan = outcome.plan
     output.print(f"\n[bold]{escape(plan.name)}[/]", highlight=False, width=width)
@@ -133,7 +133,7 @@ def _years(outcome: LifeOutcome) -> Table:
     is_ahead = outcome.plan.months_in_advance > 0
 
     def year(month: MonthResult) -> int:
-        """The year to which a payday's rent belongs."""
+        """Return the year of the scenario in which this payday's rent is earned."""
         first = min(month.number, paid[-1].number - 1) if is_ahead else max(month.number - 1, 0)
         return first // _MONTHS_A_YEAR + 1
 
@@ -159,7 +159,7 @@ def _years(outcome: LifeOutcome) -> Table:
 
 
 def notes(outcome: LifeOutcome) -> Iterator[str]:
-    """Sentences about the events of this scenario that matter to a founder."""
+    """Yield a sentence for each notable event of the scenario, such as a default or a sale."""
     months = outcome.months
     if outcome.ending is LifeEnding.NOT_DELIVERED:
         yield (
@@ -206,7 +206,7 @@ def notes(outcome: LifeOutcome) -> Iterator[str]:
 
 
 def _decisions(outcome: LifeOutcome) -> Iterator[str]:
-    """The outage, the holders' votes, and their results."""
+    """Yield sentences about the outage, the holders' votes and the refinancing."""
     plan = outcome.plan
     if down := [month.number for month in outcome.months if plan.is_down(month.number)]:
         yield f"No GPU ran in {_span(down)}. The operator earned nothing for that time."
@@ -231,7 +231,7 @@ def _decisions(outcome: LifeOutcome) -> Iterator[str]:
 
 
 def _span(months: Sequence[int]) -> str:
-    """Months as ranges, such as "months 3–5, 9"."""
+    """Format month numbers as ranges, such as "months 3–5, 9"."""
     ranges = []
     for _, group in groupby(enumerate(months), key=lambda pair: pair[1] - pair[0]):
         numbers = [number for _, number in group]
@@ -256,7 +256,8 @@ def _reserves(results: Sequence[ReserveResult]) -> Table:
 
 
 def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str, Any]:
-    """Convert all figures to JSON. Amounts are strings in 10⁻⁶ dollars, as JSON numbers round."""
+    """Convert all figures to JSON. Amounts are strings in 10⁻⁶ dollars, because many JSON parsers
+    round large numbers."""
     document = {
         **asdict(outcome),
         "reserves": [asdict(reserve) for reserve in reserves],

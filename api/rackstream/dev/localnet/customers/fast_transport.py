@@ -1,5 +1,5 @@
-"""Sends httpx's requests through `http_client`, which needs a fraction of the CPU time of httpx's
-own transport. Answers are read whole."""
+"""An httpx transport built on `http_client`. It needs far less CPU time than httpx's own, but does
+not stream responses."""
 
 from __future__ import annotations
 

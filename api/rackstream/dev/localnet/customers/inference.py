@@ -45,7 +45,7 @@ _PARTS: Final = (5, 4, 1)
 _AT_ONCE: Final = 6
 
 _STEP_USD6: Final = 5_000_000
-"""How far a voucher's total may run ahead of the charges: enough for some dozens of requests."""
+"""How much a voucher may promise beyond the charges so far. It covers a few dozen requests."""
 
 # These errors are retried: a payment that waits for a transaction, and rate limiting.
 _COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
@@ -69,7 +69,7 @@ class Bill:
 
 @dataclass(frozen=True)
 class Charged:
-    """The gateway's charges to voucher payers, and the collected part, in 10⁻⁶ dollars."""
+    """The total that the gateway has charged to vouchers, and how much of it has been collected."""
 
     spent_usd6: int
     collected_usd6: int
@@ -122,7 +122,6 @@ class InferenceCustomers:
 
     @cached_property
     def terms(self) -> Terms:
-        """The terms of the customers' vouchers."""
         opened = self.opened
         return Terms(
             opened.chain_id, opened.payments, dev_accounts.GATEWAY.address, opened.stablecoin
@@ -135,7 +134,7 @@ class InferenceCustomers:
     async def wait_for_gateway_clock(self) -> None:
         """Wait until the gateway's cached chain time expires. After a clock jump, a stale time
         makes x402 payments seem to expire too late, so the gateway would refuse them."""
-        # The answer shows that no reading from before the jump is still under way.
+        # # Once the gateway answers, it has finished any clock reading from before the jump.
         await self._look("/livez")
         await asyncio.sleep(CACHE_SECONDS)
 
@@ -204,7 +203,7 @@ class InferenceCustomers:
 
     @property
     def taken(self) -> Sequence[Authorization]:
-        """The x402 payments whose requests were answered since the last call of `ask`."""
+        """The x402 payments for the requests answered during the latest call of `ask`."""
         return self._exact.taken
 
     async def charged(self) -> Charged:
@@ -219,8 +218,8 @@ class InferenceCustomers:
         return Charged(spent, collected)
 
     async def receipts(self) -> list[ProvenReceipt]:
-        """The receipts of all bills, with proofs from the batches that the gateway has published.
-        Raises ProcessFailure."""
+        """Fetch the receipt of each bill, with its Merkle proof if its batch is published. Raises
+        ProcessFailure."""
         listed = {
             entry["receipt"]["id"]: entry
             for entries in await asyncio.gather(*map(self._listed, dev_accounts.CUSTOMERS))

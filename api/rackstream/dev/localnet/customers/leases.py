@@ -1,4 +1,4 @@
-"""Simulated customers that pay for leased GPU time as measured. The demo also distributes here."""
+"""Simulated customers that pay for leased GPU time after the oracle has measured it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ CUSTOMER_PARTS = (50, 30, 20)
 
 
 def bill_usd6(billable_gpu_seconds: int, price_usd6: int) -> int:
-    """The price of billable time at `price_usd6` per GPU-hour, rounded down."""
+    """Return the price of the billable time at `price_usd6` per GPU-hour, rounded down."""
     return billable_gpu_seconds * price_usd6 // EPOCH_SECONDS
 
 
@@ -55,7 +55,7 @@ class LeaseCustomers:
             )
 
     async def income_usd6(self, kind: IncomeKind) -> int:
-        """The cluster's income of one kind, from all payers."""
+        """Return the total income of one kind that the cluster has received."""
         events = await self._income_events()
         return sum(event.fields["amountUsd6"] for event in events if event.fields["kind"] == kind)
 
@@ -92,6 +92,6 @@ class LeaseCustomers:
             self._paid[number] += amount
 
     async def distribute(self) -> None:
-        """Distribute the cluster's income. Anybody can; the keeper account does."""
+        """Distribute the cluster's income, using the keeper's account."""
         data = self._waterfall.encode("distribute", self.cluster_id)
         await self._chain.send(dev_accounts.keeper(), self._opened.waterfall, data)

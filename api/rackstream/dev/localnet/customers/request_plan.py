@@ -1,8 +1,7 @@
-"""Selects the requests of a recorded trace that are replayed, and their hours.
+"""Selects requests from a recorded trace, and spreads them over the replayed hours.
 
-A recorded trace often covers a single busy hour. The selected requests are spread evenly over it,
-and its time is stretched over all replayed hours. The order and lengths of requests, and how their
-rate changes, stay as recorded.
+A recorded trace often covers one busy hour, so its time is stretched. Requests are selected evenly.
+Their order, their lengths and the changes in their rate stay as recorded.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from rackstream.errors import TableRefused
 from rackstream.recordings.request_trace import LlmRequest, LlmTrace
 
 MAX_TOKENS = 32_768
-"""Maximum length of a request and its answer together."""
+"""The maximum number of tokens in a request and its answer together."""
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
-"""Pays each request by x402, with the chain's time.
+"""Pays for each request by x402, using the chain's time.
 
-Real customers use x402's own client, as the tests do. It signs with the machine's time, which can
-be days ahead of a replayed chain.
+Real customers use the official x402 client. The demo cannot: that client uses the machine's time,
+which can be days ahead of a replayed chain.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class ExactAuth(httpx.Auth):
         self._signer = signer
         self._now = now
         self.taken: list[Authorization] = []
-        """The authorisations of answered requests. The owner clears the list."""
+        """The payment authorisations of answered requests. The caller clears this list."""
 
     async def async_auth_flow(
         self, request: httpx.Request

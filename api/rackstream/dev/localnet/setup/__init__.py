@@ -1,1 +1,1 @@
-"""Sets up an empty local chain with the planners of the commands: contracts, clusters, offers."""
+"""Puts contracts, clusters and offers on an empty local chain, using the commands' own code."""

@@ -1,4 +1,4 @@
-"""Sends the plans of the local accounts, admits them and gives them test dollars."""
+"""Acts for the local test accounts: sends their transactions, admits them and funds them."""
 
 from __future__ import annotations
 
@@ -60,8 +60,8 @@ class Actors:
 
     @asynccontextmanager
     async def recorded_after_checkpoint(self) -> AsyncIterator[None]:
-        """Defer recording the contracts deployed in this `with` block until a checkpoint at its
-        end, so that the record never lists contracts that a crash has lost."""
+        """Record contracts deployed in this `with` block only after a checkpoint at its end. The
+        deployment record then never lists a contract that was lost in a crash."""
         own = self.platform
         with TemporaryDirectory() as scratch:
             self.platform = Platform(own.client, own.deployment, Path(scratch), artifacts.current)

@@ -65,7 +65,7 @@ async def sign_quote(
     price: Price,
     owner: Address | None = None,
 ) -> SignedQuote:
-    """Sign a quote with one price at every load, so that the cost of a request can be computed."""
+    """Sign a quote whose price does not vary with load, so that each request's cost is known."""
     now = await actors.chain.now()
     quote = Quote(cluster_id, model, price, price, now, now + _VALID_SECONDS, owner)
     message = await payments.quote_message(actors.platform, operator.address, quote)

@@ -22,13 +22,13 @@ from rackstream.features.trades.plans import OfferDraft, TradePlanner
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 HOURS = 29 * 24
-"""The lifetime of the offers."""
+"""How long the offers stay valid, in hours."""
 
 SECOND_RENT_USD6 = 1_600_000
 """The price of a GPU-hour in the second cluster, for its customers and in its offer."""
 
 _MAX_SHARES = 100_000
-"""The maximum whole shares per offer, so that a small cluster's seller can make two offers."""
+"""The most whole shares in one offer. It leaves a small cluster's seller enough for two offers."""
 
 _MAKER = dev_accounts.SHARE_LENDER
 _MAKER_FUNDS_USD6 = 100_000 * USD
@@ -36,7 +36,7 @@ _MAKER_FUNDS_USD6 = 100_000 * USD
 
 @dataclass(frozen=True)
 class _Market:
-    """The offers in one cluster. Prices are for a whole share and for a GPU-hour."""
+    """The parameters of one cluster's offers. Prices are per whole share and per GPU-hour."""
 
     cluster_id: int
     share_price_usd6: int
@@ -47,8 +47,8 @@ class _Market:
 
 
 async def fund_traders(actors: Actors) -> None:
-    """Fund the holder that the guides buy with. Admit and fund the account that bids for shares
-    and lends against them."""
+    """Fund the first holder, which the guides use for buying. Also admit and fund the account that
+    bids for shares and lends against them."""
     await actors.fund(dev_accounts.HOLDERS[0], 10_000 * USD)
     await actors.admit(_MAKER)
     await actors.fund(_MAKER, _MAKER_FUNDS_USD6)
@@ -81,7 +81,7 @@ async def post_offers(actors: Actors, first: LocalCluster, second_id: int) -> in
 async def sell(
     actors: Actors, seller: Account, cluster_id: int, shares: int, price_usd6: int
 ) -> None:
-    """Offer whole shares."""
+    """Post an offer to sell a number of whole shares."""
     draft = OfferDraft(cluster_id, True, shares * SHARE, price_usd6, HOURS)
     await actors.run(seller, _share_offer, draft)
 

@@ -1,5 +1,5 @@
-"""Two more clusters for `rackstream up`, each with its own operator and region: a live, attested
-one whose issuer has handed out the shares, and an open offering."""
+"""Sets up two more clusters for `rackstream up`. The second cluster is live and attested. The third
+is an open offering."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from rackstream.types import ClusterId
 SECOND_GPUS, SECOND_IDLE_WATTS, SECOND_MAX_WATTS = 8, 60, 400
 SECOND_FAMILY = "GH100"
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
-"""Whole shares, of $10 each."""
+"""The whole shares of each holder. A share costs $10."""
 
 _OUTSIDE_USD6 = 48 * USD
 

@@ -35,7 +35,8 @@ _HOLDER = dev_accounts.HOLDERS[0]
 
 @dataclass(frozen=True)
 class Sale:
-    """The servers whose models are sold, at one price. `key_file` has their API key."""
+    """The model servers to sell, and the price for all their models. `key_file` has their API
+    key."""
 
     servers: Sequence[ModelServer]
     price: Price
@@ -50,7 +51,7 @@ def find_sale(urls: Sequence[str], price: Price, key_file: Path | None) -> Sale:
 
 
 async def find_gpus() -> Hardware | str:
-    """This machine's GPUs, or the reason why none can be measured."""
+    """Return this machine's GPUs, or a message that says why none can be measured."""
     try:
         return await hardware.find(None, None)
     except (ConfigurationError, SourceUnavailable) as error:
@@ -94,7 +95,7 @@ def telemetry_of(own: OwnCluster, state: Path) -> Telemetry:
 
 
 async def sell(actors: Actors, cluster_id: int, sale: Sale, fleet: Path) -> None:
-    """Overwrite the servers and quotes in `fleet` with the sale's, signing one quote per model."""
+    """Sign a price quote for each model of the sale, and rewrite the gateway's fleet file."""
     cluster = ClusterId(cluster_id)
     names = {model.name: None for server in sale.servers for model in server.models}
     quotes = [

@@ -15,7 +15,7 @@ from rackstream.features.platform import rollout
 from rackstream.features.reporters.plans import reporters
 
 _DISPUTE_WINDOW_SECONDS = 0
-"""Figures are final at once."""
+"""A local chain has no dispute window, so reported figures are final at once."""
 
 
 async def deploy(actors: Actors) -> None:
@@ -59,7 +59,7 @@ async def add_market(actors: Actors) -> None:
 async def register_reporters(
     actors: Actors, members: Sequence[Account] = dev_accounts.REPORTERS
 ) -> None:
-    """Make the local reporters the first set, each with its own key as the reporter key."""
+    """Register the local reporters, and activate them as the oracle's reporter set."""
     platform, wanted = actors.platform, [member.address for member in members]
     if list(await platform.oracle.read("reporters")) == wanted:
         return
