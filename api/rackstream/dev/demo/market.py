@@ -16,16 +16,14 @@ from functools import partial
 
 import httpx
 
-from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Stablecoin
-from rackstream.chain.deployments import Deployment
-from rackstream.chain.platform import Platform
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
-from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.errors import NoStatement
-from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
@@ -58,8 +56,7 @@ class DemoMarket:
     def __init__(
         self,
         opened: LocalCluster,
-        chain: LocalChain,
-        deployment: Deployment,
+        actors: Actors,
         trace: Trace,
         rent_usd6: int,
         http: httpx.AsyncClient,
@@ -69,16 +66,10 @@ class DemoMarket:
         self.gpus = leased_gpus(trace, opened.term("gpuCount"))
         self.paid_usd6 = 0
         """The rent that was passed to the waterfall."""
-        self._opened, self._chain = opened, chain
-        platform = Platform(chain.client, deployment)
-        self._reader = LeaseReader(platform)
-        leases = self._reader.contract
-        shares = platform.find(ShareMarket)
-        assert leases is not None, "a local deployment has Leases"
-        assert shares is not None, "a local deployment has a ShareMarket"
-        self.contract, self._shares = leases, shares
-        self._stablecoin = Stablecoin(chain.client, opened.stablecoin)
-        domain = leases_domain(opened.chain_id, leases.address)
+        self._opened, self._chain, platform = opened, actors.chain, actors.platform
+        self._reader, self._stablecoin = LeaseReader(platform), platform.stablecoin
+        self.contract, self._shares = platform.get(Leases), platform.get(ShareMarket)
+        domain = leases_domain(opened.chain_id, self.contract.address)
         self._collector = StatementCollector(http, reporter_urls, domain)
 
     async def rent(self, hours: int) -> None:

@@ -10,15 +10,14 @@
 
 from __future__ import annotations
 
-from dataclasses import astuple, replace
+from dataclasses import replace
 from functools import partial
 
-from rackstream.chain.contracts import ClusterShare, IdentityRegistry, Stablecoin
-from rackstream.chain.deployments import Deployment
+from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import EARNED_SCALE
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
-from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, ShareLoans
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.types import BPS, Address
@@ -55,20 +54,16 @@ class DemoShareLoan:
         steps: The Unix second and the description of each step.
     """
 
-    def __init__(self, opened: LocalCluster, chain: LocalChain, deployment: Deployment) -> None:
-        record = deployment.find(ShareLoans.ABI)
-        assert record is not None, "a local deployment has ShareLoans"
+    def __init__(self, opened: LocalCluster, actors: Actors) -> None:
         assert opened.financing is not None, "the demo's cluster is offered"
-        self.contract = ShareLoans(chain.client, record.address)
+        self.contract = actors.platform.get(ShareLoans)
         self.id = ShareLoanId(opened.cluster_id, BORROWER.address)
         self.share_price_usd6 = opened.financing.terms.price_usd6
         self.wallet: Address | None = None
         self.principal_usd6 = 0
         self.steps: list[tuple[int, str]] = []
-        self._chain = chain
-        self._share = ClusterShare(chain.client, opened.share)
-        self._stablecoin = Stablecoin(chain.client, opened.stablecoin)
-        self._identity = IdentityRegistry(chain.client, deployment.address_of("IdentityRegistry"))
+        self._actors, self._chain = actors, actors.chain
+        self._share = ClusterShare(actors.chain.client, opened.share)
         self._is_released = False
 
     async def borrow(self) -> None:
@@ -125,7 +120,8 @@ class DemoShareLoan:
             expires_at=await chain.now() + SECONDS_A_DAY,
             salt=0,
         )
-        await chain.call(LENDER.signer, self._stablecoin, "approve", loans.address, amount_usd6)
+        coin = self._actors.platform.stablecoin
+        await chain.call(LENDER.signer, coin, "approve", loans.address, amount_usd6)
         await chain.call(LENDER.signer, loans, "post", offer)
         await self._note(
             f"{LENDER.name} offers {dollars(amount_usd6)} at {percent(RATE_BPS, BPS)} a year"
@@ -133,14 +129,10 @@ class DemoShareLoan:
         return offer
 
     async def _attest(self, wallet: Address) -> None:
-        chain, identity = self._chain, self._identity
-        own = await chain.retry(partial(identity.attestation_of, BORROWER.address))
+        identity = self._actors.platform.identity
+        own = await self._chain.retry(partial(identity.attestation_of, BORROWER.address))
         assert own is not None, "a holder is attested"
-        attestation = astuple(replace(own, wallet=wallet, issued_at=await chain.now()))
-        digest = await chain.retry(partial(identity.read, "attestationDigest", attestation))
-        provider = dev_accounts.kyc_provider()
-        signed = attestation, provider.address, provider.sign(digest)
-        await chain.call(provider, identity, "attest", *signed)
+        await self._actors.attest(replace(own, wallet=wallet, issued_at=await self._chain.now()))
         await self._note(f"The KYC provider attests the loan wallet of {BORROWER.name}")
 
     async def _note(self, words: str) -> None:

@@ -76,7 +76,7 @@ class LocalChain:
     def __init__(self, client: ChainClient, node: Node, supervisor: Supervisor) -> None:
         self.client = client
         self.node = node
-        self._supervisor = supervisor
+        self.supervisor = supervisor
         self._generation = node.generation
         self._nonces: dict[Address, int] = {}
         self._unsaved: list[_Sent] = []
@@ -141,7 +141,7 @@ class LocalChain:
         """Call `ask`, and repeat it if the node is unavailable or restarts meanwhile."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while True:
-            self._supervisor.check()
+            self.supervisor.check()
             try:
                 async with self._restoring:
                     if self.node.generation != self._generation:

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, aclosing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -35,7 +35,7 @@ from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, USD, Loc
 from rackstream.dev.localnet.connection_info import connection_info, local_profile, sale_screen
 from rackstream.dev.localnet.customers.inference import InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
-from rackstream.dev.localnet.customers.request_plan import MAX_TOKENS, RequestPlan, plan_requests
+from rackstream.dev.localnet.customers.request_plan import RequestPlan, plan_requests
 from rackstream.dev.localnet.launcher import Launcher
 from rackstream.dev.localnet.lessors import Lessors
 from rackstream.dev.localnet.local_chain import ExternalNode
@@ -60,6 +60,7 @@ from rackstream.dev.localnet.setup import (
     platform,
 )
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
+from rackstream.dev.localnet.setup.first_cluster import Recording
 from rackstream.dev.localnet.setup.own_cluster import Sale
 from rackstream.dev.localnet.workspace import Workspace, claimed, clear
 from rackstream.domain.signing.codec import to_hex
@@ -75,14 +76,10 @@ from rackstream.kit.processes import (
     require_free,
     run_stopped_by_signals,
 )
-from rackstream.recordings.files import load_llm_trace, load_trace
-from rackstream.recordings.gpu_trace import Trace
-from rackstream.recordings.replay import gpu_set_of_trace
-from rackstream.recordings.synthetic import self_made_trace
+from rackstream.recordings.files import load_llm_trace
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import EPOCH_SECONDS, ClusterId
 
-AGENTS = 2
 POLL_MS = 250
 
 _COLLECT_SECONDS = 2
@@ -164,9 +161,8 @@ class _Run:
         self._state = options.workspace.state
         if options.sale is not None:
             say("starting a local chain and its services")
-        self._trace, self._plan = _read_files(options, self._tell)
+        self._recording, self._plan = _read_files(options, self._tell)
         self._found = self._find_gpus()
-        self._agents = dev_accounts.agents(min(AGENTS, len(self._trace.series)))
         self._now = int(time.time())
         self._node = _node(options, supervisor, self._now, say)
         self._tell(f"chain: {self._node.url}")
@@ -184,10 +180,9 @@ class _Run:
             opened,
             self._supervisor,
             launcher,
+            options.workspace,
             rpc_url=node.url,
             deployments=options.deployments,
-            folder=self._state,
-            logs=options.workspace.logs,
             reporter_ports=[options.reporter_port + n for n in range(len(dev_accounts.REPORTERS))],
             database_url=database_url,
             poll_ms=POLL_MS,
@@ -241,14 +236,11 @@ class _Run:
         anchor = _anchor(self._now) if is_own else _next_hour(await actors.chain.now())
         opened = await first_cluster.open_cluster(
             actors,
-            self._trace,
-            self._agents,
+            self._recording,
+            self._toy_gateway,
             anchor_ms=anchor * 1_000,
-            is_repeated=True,
             deliver_by=anchor + _DELIVERY_SECONDS if is_own else None,
             token_price=cluster_setup.MARKET_PRICE,
-            fleet=self._toy_gateway.fleet,
-            upstream_url=self._toy_gateway.upstream_url,
             on_step=self._tell,
         )
         await inference.authorise(actors, dev_accounts.CUSTOMERS[0], _TRIAL, _TRIAL_USD6)
@@ -267,14 +259,9 @@ class _Run:
 
     def _reopen(self, saved: SavedRun) -> LocalCluster:
         """Restore an earlier run's cluster. Raises StateRefused if the trace has different GPUs."""
-        options, trace = self._options, self._trace
-        gpus = gpu_set_of_trace(
-            ClusterId(saved.cluster_id),
-            trace,
-            [agent.address for agent in self._agents],
-            anchor_ms=saved.first_epoch * EPOCH_SECONDS * 1_000,
-            is_repeated=True,
-        )
+        options, trace = self._options, self._recording.trace
+        anchor_ms = saved.first_epoch * EPOCH_SECONDS * 1_000
+        gpus = self._recording.gpus(ClusterId(saved.cluster_id), anchor_ms)
         if to_hex(gpus.root) != saved.gpu_set_root:
             why = f"its GPUs differ from those of {trace.name}"
             raise StateRefused(options.workspace.output, why)
@@ -294,16 +281,7 @@ class _Run:
             saved_run.save(self._options.workspace, saved, actors.platform.deployment)
 
     def _telemetry(self, opened: LocalCluster, run: SavedRun) -> list[Telemetry]:
-        options = self._options
-        first = Telemetry(
-            gpus=opened.gpus,
-            agents=self._agents,
-            trace=options.trace.resolve() if options.trace else None,
-            layout=options.trace_layout.text,
-            # The trace starts with the cluster's first epoch, whatever the chain's time is now.
-            anchor_ms=opened.first_epoch * EPOCH_SECONDS * 1_000,
-            is_repeated=True,
-        )
+        first = self._recording.telemetry(opened)
         clusters = [first]
         if run.second_cluster_id is not None:
             second_id = ClusterId(run.second_cluster_id)
@@ -367,15 +345,8 @@ class _Run:
             operators = (dev_accounts.account(dev_accounts.OPERATOR), dev_accounts.SECOND_OPERATOR)
             offered = [cluster.gpus for cluster in clusters] if run.second_cluster_id else []
             lessors = Lessors(actors, list(zip(offered, operators, strict=False)))
-            customers = InferenceCustomers(
-                opened, self._gateway.url, self._supervisor.check, chain.now
-            )
-            try:
-                await keep_running(
-                    chain, leases, lessors, customers, requests, isinstance(node, Anvil), self._say
-                )
-            finally:
-                await customers.close()
+            async with aclosing(InferenceCustomers(opened, self._gateway.url, chain)) as customers:
+                await keep_running(chain, leases, lessors, customers, requests, self._say)
 
     async def _add_own_cluster(self, actors: Actors, run: SavedRun) -> SavedRun:
         async with actors.recorded_after_checkpoint():
@@ -413,8 +384,9 @@ class _Run:
         self._say("everything is running; Ctrl-C stops it")
 
 
-def _read_files(options: Options, say: Callable[[str], None]) -> tuple[Trace, RequestPlan]:
-    trace = load_trace(options.trace, options.trace_layout) if options.trace else self_made_trace()
+def _read_files(options: Options, say: Callable[[str], None]) -> tuple[Recording, RequestPlan]:
+    recording = Recording.load(options.trace, options.trace_layout, is_repeated=True)
+    trace = recording.trace
     say(f"GPU trace: {trace.name}, {len(trace.series):,} GPUs, repeated")
     for note in trace.notes:
         say(note)
@@ -424,7 +396,7 @@ def _read_files(options: Options, say: Callable[[str], None]) -> tuple[Trace, Re
         say(note)
     if plan.rows_without_tokens:
         say(f"rows of requests without tokens: {plan.rows_without_tokens:,}")
-    return trace, plan
+    return recording, plan
 
 
 def _next_hour(now: int) -> int:
@@ -485,11 +457,9 @@ def _gateway_options(options: Options, node: Anvil | ExternalNode) -> GatewayOpt
         port=options.gateway_port,
         upstream_port=options.gateway_port + 1,
         fleet=options.workspace.state / "fleet.json",
-        context_tokens=MAX_TOKENS,
         # An external node may not mine blocks regularly.
         confirmations=CONFIRMATIONS if isinstance(node, Anvil) else 0,
         collect_seconds=_COLLECT_SECONDS,
-        credit_usd6=INFERENCE_FUNDS_USD6,
     )
 
 

@@ -17,6 +17,7 @@ from itertools import cycle
 from rackstream.chain.contracts import MetricsOracle
 from rackstream.chain.views import IncomeKind, MeterReading
 from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import Anvil
 from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.customers.inference import InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
@@ -115,7 +116,6 @@ async def keep_running(
     lessors: Lessors,
     customers: InferenceCustomers,
     requests: Sequence[LlmRequest],
-    moves_clock: bool,
     say: Callable[[str], None],
 ) -> None:
     """Run until cancelled. Raises ProcessFailure."""
@@ -126,7 +126,7 @@ async def keep_running(
             if time.monotonic() >= tick_at:
                 tick_seconds = min(1 + kept // _BLOCKS_PER_TICK_SECOND, _MAX_TICK_SECONDS)
                 tick_at = time.monotonic() + tick_seconds
-                if moves_clock:
+                if isinstance(chain.node, Anvil):
                     await chain.move_to(int(time.time()))
                 await leases.settle()
                 try:

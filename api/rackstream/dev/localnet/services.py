@@ -14,9 +14,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import IDLE_WATTS, MAX_WATTS, LocalCluster
+from rackstream.dev.localnet.cluster_setup import (
+    IDLE_WATTS,
+    INFERENCE_FUNDS_USD6,
+    MAX_WATTS,
+    LocalCluster,
+)
+from rackstream.dev.localnet.customers.request_plan import MAX_TOKENS
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.launcher import Launcher, PythonProgram
+from rackstream.dev.localnet.workspace import Workspace
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import RackstreamError
 from rackstream.features.clusters import gpu_manifests
@@ -83,20 +90,16 @@ class GatewayOptions:
     Attributes:
         upstream_port: Of the n-gram model's server; None if the fleet has other servers.
         fleet: The gateway's fleet file, with the operator's signed quote and the model's server.
-        context_tokens: Maximum length of a request and its answer together.
         confirmations: Blocks until a collection is final. It must exceed the blocks between two
             checkpoints of the node, so that a restart cannot undo a final collection.
         collect_seconds: Time between two collections.
-        credit_usd6: Maximum debt of a payer, in 10⁻⁶ dollars.
     """
 
     port: int
     upstream_port: int | None
     fleet: Path
-    context_tokens: int
     confirmations: int
     collect_seconds: float
-    credit_usd6: int
 
     @property
     def url(self) -> str:
@@ -154,11 +157,10 @@ class ServiceProcesses:
         opened: LocalCluster,
         supervisor: Supervisor,
         launcher: Launcher,
+        workspace: Workspace,
         *,
         rpc_url: str,
         deployments: Path,
-        folder: Path,
-        logs: Path,
         reporter_ports: Sequence[int],
         database_url: Callable[[str], str],
         poll_ms: int,
@@ -172,14 +174,13 @@ class ServiceProcesses:
         self._launcher = launcher
         self._rpc_url = rpc_url
         self.deployments = deployments
-        self._folder = folder
-        self._logs = logs
+        self._folder, self._logs = workspace.state, workspace.logs
         self._database_url = database_url
         self._poll_ms = poll_ms
         self._programs: list[Program] = []
         (self._admissions_port,) = free_ports(1)
         self.admissions_url = f"http://{HOST}:{self._admissions_port}"
-        self.admissions_token = folder / "admissions.token"
+        self.admissions_token = workspace.state / "admissions.token"
 
     def start_reporters(self) -> None:
         """Start the reporters, and wait until they work. Raises ProcessFailure."""
@@ -343,7 +344,7 @@ class ServiceProcesses:
         environment = service_environment(
             RACKSTREAM_NGRAM_HOST=HOST,
             RACKSTREAM_NGRAM_PORT=str(gateway.upstream_port),
-            RACKSTREAM_NGRAM_CONTEXT_TOKENS=str(gateway.context_tokens),
+            RACKSTREAM_NGRAM_CONTEXT_TOKENS=str(MAX_TOKENS),
         )
         return self._program("upstream", "ngram", environment, f"{gateway.upstream_url}/health")
 
@@ -355,7 +356,8 @@ class ServiceProcesses:
             "HOST": HOST,
             "PORT": str(gateway.port),
             "POLL_MS": str(self._poll_ms),
-            "CREDIT_USD6": str(gateway.credit_usd6),
+            # This credit is safe: no other gateway can collect these customers' balances first.
+            "CREDIT_USD6": str(INFERENCE_FUNDS_USD6),
             "CONFIRMATIONS": str(gateway.confirmations),
             "COLLECT_S": str(gateway.collect_seconds),
             "LOG_LEVEL": "info",

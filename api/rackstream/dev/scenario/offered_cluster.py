@@ -9,12 +9,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import SHARE, spec_of
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.local_chain import ExternalNode
+from rackstream.dev.localnet.setup import offering as local_offering
 from rackstream.dev.localnet.setup import platform as local_platform
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.scenario.hourly_reports import HourlyReports
@@ -33,14 +34,21 @@ from rackstream.dev.scenario.plan import (
     split_evenly,
 )
 from rackstream.dev.scenario.quiet_chain import PlannedCall, QuietChain, call
-from rackstream.domain.revenue.repayment_tables import level_payments, max_payment_bps
+from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.offering_terms import (
+    MAX_PRINCIPAL_USD6,
+    LoanLimits,
+    OfferingPlan,
+    SaleTerms,
+)
+from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.kit.processes import Supervisor
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.types import LOCAL_CHAIN_ID, UINT256_MAX, ClusterId
 
 DEPLOYER: Final = Account(dev_accounts.DEPLOYER, "deployer")
-REGISTRAR: Final = Account(dev_accounts.REGISTRAR, "registrar")
 SPONSOR: Final = Account(dev_accounts.ISSUER, "sponsor")
 OPERATOR: Final = Account(dev_accounts.OPERATOR, "operator")
 TRUSTEE: Final = Account(dev_accounts.TRUSTEE, "trustee")
@@ -58,11 +66,7 @@ OPEN_DAYS, DELIVERY_DAYS, LATEST_DAYS = 30, 60, 100
 """The length of the offering, then the days from its end to the delivery and to its deadline."""
 
 _REPORTER: Final = dev_accounts.REPORTERS[0]
-_CORE: Final = ("Authority", "ClusterRegistry", "IdentityRegistry", "MetricsOracle", "Waterfall")
 _NOTICE_DAYS: Final = 8
-_UNLIMITED: Final = 2**256 - 1
-_MAX_PRINCIPAL_USD6: Final = 10**17
-_SHARE: Final = 10**6
 _DOCUMENT: Final = keccak256(b"a document of a scenario")
 
 
@@ -128,63 +132,34 @@ class OfferedCluster:
 
 
 def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluster:
-    """Deploy everything and offer the shares."""
+    """Deploy everything, offer the shares, and give everybody the money to pay with."""
 
     async def set_up(records: Path) -> OfferedCluster:
         async with actors_on(ExternalNode(chain.url), Supervisor(print), records) as actors:
             await local_platform.deploy(actors)
             await local_platform.register_reporters(actors, [_REPORTER])
-            return await _register(actors, chain, plan, genesis_time + DAY)
+            return await _offer(actors, chain, plan, genesis_time + DAY)
 
     with TemporaryDirectory() as records:
         offered = asyncio.run(set_up(Path(records)))
     chain.take_over()
-    chain.at(offered.offered_at, _prospectus(offered))
+    chain.at(offered.offered_at, _funding(offered))
     return offered
 
 
-async def _register(
+async def _offer(
     actors: Actors, chain: QuietChain, plan: LifePlan, offered_at: int
 ) -> OfferedCluster:
-    """Deploy and register the cluster's contracts, and admit everybody who will hold something."""
+    """Open the offering, and admit everybody who will hold something."""
     platform, cluster_id = actors.platform, ClusterId(1)
-    address_of, stablecoin = platform.deployment.address_of, platform.stablecoin.address
-
-    async def create(name: str, *arguments: object) -> Contract:
-        data = platform.creation(name, *arguments, text=name).data
-        receipt = await actors.chain.send(DEPLOYER.signer, None, data)
-        return platform.contract(name, receipt.contract_address)
-
-    async def as_registrar(contract: Contract, function: str, *arguments: object) -> None:
-        await actors.chain.call(REGISTRAR.signer, contract, function, *arguments)
-
-    core = [*map(address_of, _CORE)]
-    others = map(address_of, ("CapitalProceeds", "RelatedParties", "Offering"))
-    vehicle = await create("Vehicle", [*core, *others, stablecoin], SPONSOR.address)
-    registry, trustee_role = platform.registry, roles.over(roles.TRUSTEE, cluster_id)
-    authorised = plan.shares * _SHARE
-    await as_registrar(registry, "registerCluster", vehicle.address, authorised, _spec(plan))
-    await as_registrar(platform.authority, "grantRole", trustee_role, TRUSTEE.address, 0)
-    extension = address_of("ShareExtension")
-    share = await create("ClusterShare", "Scenario", "RACKS", cluster_id, extension)
-    await as_registrar(registry, "registerShare", cluster_id, share.address)
-    governor = await create("HolderGovernor", vehicle.address, cluster_id)
-    await actors.chain.call(SPONSOR.signer, vehicle, "prepare", governor.address, True)
-    facilities = []
-    for number, loan in enumerate(plan.facilities, 1):
-        names = f"Loan {number}", f"LOAN{cluster_id}"
-        ceiling = loan.principal_usd6 or refinancing_ceiling_usd6(plan), loan.rate_bps
-        payment = max_payment_bps(loan.rate_bps, level_payments(loan.rate_bps, loan.payments))
-        arguments = *names, vehicle.address, cluster_id, *ceiling, payment, [*core, stablecoin]
-        facilities.append(await create("Facility", *arguments))
+    cluster = _cluster(plan, closes_at=offered_at + OPEN_DAYS * DAY)
+    await local_offering.offer(actors, cluster_id, cluster, SPONSOR)
+    vehicle = await vehicle_of(platform, cluster_id)
+    facilities = [platform.contract("Facility", loan) for loan in await vehicle.facilities()]
     parts = zip(dev_accounts.HOLDERS, split_evenly(plan.shares, _WEIGHTS), strict=False)
     investors = tuple(Investor(account, part) for account, part in parts if part)
-    bidders = [*RIVALS[: len(plan.rivals_usd6)], BUYER]
-    for account in (
-        *(holder.account for holder in investors),
-        *LENDERS[: len(facilities)],
-        *bidders,
-    ):
+    others = *LENDERS[: len(facilities)], *RIVALS[: len(plan.rivals_usd6)], BUYER
+    for account in (*(holder.account for holder in investors), *others):
         await actors.admit(account, days=20 * 365)
     domain = oracle_domain(LOCAL_CHAIN_ID, platform.oracle.address)
     set_id = await platform.oracle.reporter_set_id()
@@ -194,9 +169,9 @@ async def _register(
         platform=platform,
         offering=platform.contract("Offering"),
         vehicle=vehicle,
-        governor=governor,
+        governor=platform.contract("HolderGovernor", await vehicle.read("governor")),
         auction=platform.contract("Auction", await vehicle.read("auction")),
-        share=share,
+        share=await platform.share(cluster_id),
         facilities=tuple(facilities),
         cluster_id=cluster_id,
         investors=investors,
@@ -205,12 +180,36 @@ async def _register(
     )
 
 
+def _cluster(plan: LifePlan, closes_at: int) -> ClusterFile:
+    """Describe the cluster and its offering, as a sponsor's file would."""
+    sale = SaleTerms(
+        price_usd6=plan.share_price_usd6,
+        soft_cap=plan.shares,
+        hard_cap=plan.shares,
+        closes_at=closes_at,
+        deliver_by=closes_at + LATEST_DAYS * DAY,
+        on_order_bps=plan.on_order_bps,
+        payee=SUPPLIER.address,
+        prospectus=_DOCUMENT,
+    )
+    spec = _spec(plan)
+    charter = local_offering.charter_for(spec, OPERATOR, TEST_DAYS * DAY // HOUR)
+    loans = tuple(
+        LoanLimits.over(
+            loan.principal_usd6 or refinancing_ceiling_usd6(plan), loan.rate_bps, loan.payments
+        )
+        for loan in plan.facilities
+    )
+    offering = OfferingPlan(sale, charter, loans, plan.price_usd6)
+    return ClusterFile("Scenario", "RACKS", None, plan.shares * SHARE, spec, None, offering)
+
+
 def refinancing_ceiling_usd6(plan: LifePlan) -> int:
     """Return the most that the senior loan can owe at its refinancing: principal plus interest."""
     assert plan.refinancing is not None
     loan, seconds = plan.loans[0], plan.refinancing.month * MONTH_SECONDS
     interest = -(-loan.principal_usd6 * loan.rate_bps * seconds // (BPS * YEAR_SECONDS))
-    return min(loan.principal_usd6 + interest, _MAX_PRINCIPAL_USD6)
+    return min(loan.principal_usd6 + interest, MAX_PRINCIPAL_USD6)
 
 
 def opening(loan: LoanPlan, until: int, payee: str) -> tuple[object, list[int]]:
@@ -226,13 +225,8 @@ def _first_loans(offered: OfferedCluster) -> list[tuple[Account, LoanPlan, Contr
 
 
 def _spec(plan: LifePlan) -> dict[str, bytes | int]:
-    """The cluster's specification before the GPUs' serial numbers are known."""
-    return {
-        "gpuModel": b"H100-SXM5-80GB".ljust(32, b"\0"),
-        "region": b"eu-north-1".ljust(32, b"\0"),
-        "gpuSetRoot": bytes(32),
-        "documentsRoot": bytes(32),
-        "gpuCount": plan.gpus,
+    """Build the cluster's specification, without the GPUs' serial numbers."""
+    return spec_of("H100-SXM5-80GB", "eu-north-1", plan.gpus, plan.gpu_price_usd6, None) | {
         "gpuMaxPowerWatts": plan.watts,
         "gpuIdlePowerWatts": plan.idle_watts,
         "pueBps": plan.pue_bps,
@@ -240,40 +234,15 @@ def _spec(plan: LifePlan) -> dict[str, bytes | int]:
         "contractedRateUsd6PerGpuHour": plan.other_cost_usd6,
         "reserveShareBps": plan.reserve_bps,
         "depreciationLifeSeconds": LIFE_SECONDS,
-        "pricePaidUsd6": plan.price_usd6,
         "reserveTargetUsd6": plan.reserve_target_usd6,
     }
 
 
-def _prospectus(offered: OfferedCluster) -> list[PlannedCall]:
-    """Fix the terms, open the funding, and give everybody the money to pay with."""
+def _funding(offered: OfferedCluster) -> list[PlannedCall]:
+    """Plan the calls that give each payer its money, and approve the contract that it pays."""
     plan, platform = offered.plan, offered.platform
-    charter = {
-        "operator": OPERATOR.address,
-        "transferAgent": SPONSOR.address,
-        "maxTariffUsd6PerKwh": plan.tariff_usd6,
-        "maxContractedRateUsd6PerGpuHour": plan.other_cost_usd6,
-        "testEpochs": TEST_DAYS * DAY // HOUR,
-        "limits": {
-            "minHolding": 0,
-            "maxHolding": 0,
-            "maxHolders": 0,
-            "lockedUntilDay": [0, 0, 0],
-            "excludesCountries": False,
-        },
-        "excludedCountries": [],
-    }
-    terms = {
-        "priceUsd6": plan.share_price_usd6,
-        "softCapShares": plan.shares,
-        "hardCapShares": plan.shares,
-        "closesAt": offered.closes_at,
-        "deliverBy": offered.deliver_by,
-        "onOrderBps": plan.on_order_bps,
-        "payee": SUPPLIER.address,
-        "prospectus": _DOCUMENT,
-    }
-    loans = list(zip(LENDERS, plan.facilities, offered.facilities, strict=False))
+    loans = zip(LENDERS, plan.facilities, offered.facilities, strict=False)
+    bids = [(BUYER, plan.bid_usd6), *zip(RIVALS, plan.rival_bids_usd6, strict=False)]
     needs = [
         *(
             (investor.account, investor.shares * plan.share_price_usd6, offered.offering)
@@ -281,55 +250,26 @@ def _prospectus(offered: OfferedCluster) -> list[PlannedCall]:
         ),
         *((lender, loan.principal_usd6, facility) for lender, loan, facility in loans),
         (CUSTOMER, 10**18, platform.waterfall),
-        (BUYER, plan.bid_usd6, offered.auction),
-        *(
-            (rival, bid, offered.auction)
-            for rival, bid in zip(RIVALS, plan.rival_bids_usd6, strict=False)
-        ),
+        *((bidder, bid, offered.auction) for bidder, bid in bids),
     ]
-    addresses = [facility.address for facility in offered.facilities]
-    return [
-        call(
-            SPONSOR.address,
-            offered.vehicle,
-            "constitute",
-            offered.cluster_id,
-            addresses,
-            charter,
-            terms,
-        ),
-        call(REGISTRAR.address, platform.registry, "openFunding", offered.cluster_id),
-        *(
-            call(DEPLOYER.address, platform.contract("TestUsd"), "mint", account.address, amount)
-            for account, amount, _ in needs
-            if amount
-        ),
-        *(
-            call(account.address, platform.stablecoin, "approve", payee.address, _UNLIMITED)
-            for account, _, payee in needs
-        ),
-    ]
+    coin, calls = platform.contract("TestUsd"), []
+    for account, amount, payee in needs:
+        if amount:
+            calls.append(call(DEPLOYER.address, coin, "mint", account.address, amount))
+        calls.append(call(account.address, coin, "approve", payee.address, UINT256_MAX))
+    return calls
 
 
 def sell_shares(offered: OfferedCluster) -> None:
     """Subscribe, allot and pay the supplier what is due on order."""
     chain, cluster = offered.chain, offered.cluster_id
-    chain.at(
-        offered.offered_at + DAY,
-        [
-            call(
-                investor.account.address,
-                offered.offering,
-                "subscribe",
-                cluster,
-                investor.account.address,
-                investor.shares,
-            )
-            for investor in offered.investors
-        ],
-    )
-    wallets = [investor.account.address for investor in offered.investors]
-    calls = [call(ANYONE.address, offered.offering, "allot", cluster, wallets)]
+    shares = {investor.account.address: investor.shares for investor in offered.investors}
+    subscriptions = [
+        call(wallet, offered.offering, "subscribe", cluster, wallet, count)
+        for wallet, count in shares.items()
+    ]
+    chain.at(offered.offered_at + DAY, subscriptions)
+    calls = [call(ANYONE.address, offered.offering, "allot", cluster, list(shares))]
     if offered.plan.on_order_bps:
         calls.append(call(ANYONE.address, offered.offering, "release", cluster))
     chain.at(offered.closes_at, calls)

@@ -26,6 +26,7 @@ from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, P
 from rackstream.dev.localnet.customers.fast_transport import FastTransport
 from rackstream.dev.localnet.customers.x402_auth import ExactAuth
 from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.local_chain import LocalChain
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.payments.tokenizer import PromptSource
@@ -77,55 +78,36 @@ class Charged:
 
 @dataclass
 class InferenceCustomers:
-    """Customers of the gateway at `url`.
-
-    `check` raises if the processes cannot continue. `now` returns the chain's time in Unix seconds.
-    """
+    """The customers of the gateway at `url`."""
 
     opened: LocalCluster
     url: str
-    check: Callable[[], None]
-    now: Callable[[], Awaitable[int]]
+    chain: LocalChain
     bills: list[Bill] = field(default_factory=list)
     repeats: Counter[Account] = field(default_factory=Counter)
 
     def __post_init__(self) -> None:
         self._sessions = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS))
+        self._exact = ExactAuth(dev_accounts.PAYER_BY_REQUEST.signer, self.chain.now)
         self._buying = [
-            httpx.AsyncClient(
-                transport=AsyncPayingTransport(
-                    self.url,
-                    VoucherChannel(
-                        self.terms,
-                        session.signer,
-                        customer.address,
-                        limit_usd6=INFERENCE_FUNDS_USD6,
-                        step_usd6=_STEP_USD6,
-                    ),
-                    FastTransport(),
-                ),
-                base_url=self.url,
-            )
-            for customer, session in zip(dev_accounts.DEPOSITORS, self._sessions, strict=True)
+            *map(self._voucher_client, dev_accounts.DEPOSITORS, self._sessions),
+            httpx.AsyncClient(auth=self._exact, base_url=self.url, transport=FastTransport()),
         ]
-        self._exact = ExactAuth(dev_accounts.PAYER_BY_REQUEST.signer, self.now)
-        self._buying.append(
-            httpx.AsyncClient(
-                auth=self._exact,
-                base_url=self.url,
-                transport=FastTransport(),
-            )
-        )
-        self._looking = httpx.AsyncClient(base_url=self.url, transport=FastTransport())
+        self._reading = httpx.AsyncClient(base_url=self.url, transport=FastTransport())
         self._turns = [asyncio.Semaphore(_AT_ONCE) for _ in dev_accounts.CUSTOMERS]
         self._asked = 0
 
-    @cached_property
-    def terms(self) -> Terms:
-        opened = self.opened
-        return Terms(
-            opened.chain_id, opened.payments, dev_accounts.GATEWAY.address, opened.stablecoin
+    def _voucher_client(self, customer: Account, session: Account) -> httpx.AsyncClient:
+        opened, gateway = self.opened, dev_accounts.GATEWAY.address
+        channel = VoucherChannel(
+            Terms(opened.chain_id, opened.payments, gateway, opened.stablecoin),
+            session.signer,
+            customer.address,
+            limit_usd6=INFERENCE_FUNDS_USD6,
+            step_usd6=_STEP_USD6,
         )
+        transport = AsyncPayingTransport(self.url, channel, FastTransport())
+        return httpx.AsyncClient(transport=transport, base_url=self.url)
 
     @cached_property
     def _source(self) -> PromptSource:
@@ -135,7 +117,7 @@ class InferenceCustomers:
         """Wait until the gateway's cached chain time expires. After a clock jump, a stale time
         makes x402 payments seem to expire too late, so the gateway would refuse them."""
         # # Once the gateway answers, it has finished any clock reading from before the jump.
-        await self._look("/livez")
+        await self._get("/livez")
         await asyncio.sleep(CACHE_SECONDS)
 
     async def ask(self, requests: Iterable[LlmRequest]) -> None:
@@ -194,7 +176,7 @@ class InferenceCustomers:
             except (httpx.TransportError, Unavailable) as error:
                 why, is_refused = reason_of(error), False
                 is_unsent = isinstance(error, httpx.ConnectError)
-            self.check()
+            self.chain.supervisor.check()
             if is_refused or time.monotonic() > deadline:
                 raise ProcessFailure(f"the gateway did not answer a customer's request: {why}")
             if payer is not None and not is_unsent:
@@ -212,7 +194,7 @@ class InferenceCustomers:
         spent = collected = 0
         for customer, session in zip(dev_accounts.DEPOSITORS, self._sessions, strict=True):
             path = f"/v1/channels/{customer.address}/{session.address}"
-            told = (await self._look(path)).json()
+            told = (await self._get(path)).json()
             spent += int(told["spentUsd6"])
             collected += int(told["collectedUsd6"])
         return Charged(spent, collected)
@@ -231,7 +213,7 @@ class InferenceCustomers:
             if (entry := listed.get(bill.receipt_id)) is None:
                 raise ProcessFailure(f"the gateway does not list the receipt {bill.receipt_id}")
             if (batch := entry["batch"]) not in trees:
-                leaves = (await self._look(f"/v1/batches/{batch}")).json()["leaves"]
+                leaves = (await self._get(f"/v1/batches/{batch}")).json()["leaves"]
                 trees[batch] = MerkleTree(parse_digest(leaf, "leaf") for leaf in leaves)
             receipt = ProvenReceipt.from_json(entry)
             if (tree := trees[batch]) is not None:
@@ -245,15 +227,15 @@ class InferenceCustomers:
         headers = {"authorization": f"Bearer {ApiKey(customer.address, customer.key).text()}"}
         entries, before = [], ""
         while True:
-            page = (await self._look(f"/v1/receipts?limit=100{before}", headers)).json()
+            page = (await self._get(f"/v1/receipts?limit=100{before}", headers)).json()
             entries += page["receipts"]
             if page["next"] is None:
                 return entries
             before = f"&before={page['next']}"
 
-    async def _look(self, path: str, headers: Mapping[str, str] | None = None) -> httpx.Response:
-        return await self._answered(lambda: self._looking.get(path, headers=headers))
+    async def _get(self, path: str, headers: Mapping[str, str] | None = None) -> httpx.Response:
+        return await self._answered(lambda: self._reading.get(path, headers=headers))
 
-    async def close(self) -> None:
-        for client in (*self._buying, self._looking):
+    async def aclose(self) -> None:
+        for client in (*self._buying, self._reading):
             await client.aclose()

@@ -74,8 +74,7 @@ class Actors:
 
     async def admit(self, investor: Account, country: int = _COUNTRY, days: int = 3_650) -> None:
         """Have the KYC provider attest a wallet, unless it already has."""
-        identity, provider = self.platform.identity, dev_accounts.kyc_provider()
-        if await identity.attestation_of(investor.address) is not None:
+        if await self.platform.identity.attestation_of(investor.address) is not None:
             return
         now, is_institution = await self.chain.now(), investor == dev_accounts.HOLDERS[0]
         attestation = Attestation(
@@ -86,8 +85,14 @@ class Actors:
             now,
             now + days * SECONDS_A_DAY,
         )
+        await self.attest(attestation)
+
+    async def attest(self, attestation: Attestation) -> None:
+        """Have the KYC provider sign an attestation and send it."""
+        identity, provider = self.platform.identity, dev_accounts.kyc_provider()
         struct = astuple(attestation)
-        signature = provider.sign(await identity.read("attestationDigest", struct))
+        digest = await self.chain.retry(lambda: identity.read("attestationDigest", struct))
+        signature = provider.sign(digest)
         await self.chain.call(provider, identity, "attest", struct, provider.address, signature)
 
     async def fund(self, account: Account, usd6: int = 0) -> None:

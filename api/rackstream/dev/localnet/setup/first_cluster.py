@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from rackstream.chain import roles
@@ -11,37 +11,72 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import PRICE, SHARE, LocalCluster, cluster_of, opened_of
 from rackstream.dev.localnet.dev_accounts import REGISTRAR, Account, account
 from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
+from rackstream.dev.localnet.services import GatewayOptions, Telemetry
 from rackstream.dev.localnet.setup import inference, platform
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.dev.localnet.setup.offering import OfferingSetup
 from rackstream.domain.payments.prices import Price
+from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.shares import plans as shares
+from rackstream.recordings.files import load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
-from rackstream.types import UINT64_MAX, ClusterId
+from rackstream.recordings.synthetic import self_made_trace
+from rackstream.tables.layout import Layout
+from rackstream.types import EPOCH_SECONDS, UINT64_MAX, ClusterId
 
 STEPS = 9
+_AGENTS = 2
+
+
+@dataclass(frozen=True)
+class Recording:
+    """The trace that the first cluster's agents replay. `file` is None for the synthetic trace."""
+
+    trace: Trace
+    file: Path | None
+    layout: Layout
+    is_repeated: bool
+
+    @classmethod
+    def load(cls, file: Path | None, layout: Layout, *, is_repeated: bool) -> Recording:
+        """Read a trace. Raises TableRefused."""
+        trace = load_trace(file, layout) if file else self_made_trace()
+        return cls(trace, file and file.resolve(), layout, is_repeated)
+
+    @property
+    def agents(self) -> Sequence[Account]:
+        return dev_accounts.agents(min(_AGENTS, len(self.trace.series)))
+
+    def gpus(self, cluster_id: ClusterId, anchor_ms: int) -> GpuSet:
+        """Return the trace's GPUs, for a replay that starts at `anchor_ms`."""
+        agents = [agent.address for agent in self.agents]
+        return gpu_set_of_trace(
+            cluster_id, self.trace, agents, anchor_ms=anchor_ms, is_repeated=self.is_repeated
+        )
+
+    def telemetry(self, opened: LocalCluster) -> Telemetry:
+        """Configure the agents to replay the trace from the cluster's first epoch."""
+        anchor_ms, layout = opened.first_epoch * EPOCH_SECONDS * 1_000, self.layout.text
+        return Telemetry(
+            opened.gpus, self.agents, self.file, anchor_ms, self.is_repeated, layout=layout
+        )
 
 
 async def open_cluster(
     actors: Actors,
-    trace: Trace,
-    agents: Sequence[Account],
+    recording: Recording,
+    gateway: GatewayOptions,
     *,
     anchor_ms: int,
-    is_repeated: bool,
     until_ms: int = UINT64_MAX,
     deliver_by: int | None,
     token_price: Price = PRICE,
-    fleet: Path,
-    upstream_url: str,
     on_step: Callable[[str], None],
 ) -> LocalCluster:
     """Set up a live cluster with the trace's GPUs, its holders, customers and prices.
-
-    The operator's quote for the server at `upstream_url` is written to `fleet`.
 
     Args:
         anchor_ms, until_ms: Start and end of the replay. The set-up must end in the hour before.
@@ -56,10 +91,8 @@ async def open_cluster(
     for holder in dev_accounts.HOLDERS:
         await actors.admit(holder)
 
-    cluster_id, addresses = await next_cluster_id(actors), [agent.address for agent in agents]
-    gpus = gpu_set_of_trace(
-        cluster_id, trace, addresses, anchor_ms=anchor_ms, is_repeated=is_repeated
-    )
+    cluster_id = await next_cluster_id(actors)
+    gpus = recording.gpus(cluster_id, anchor_ms)
     cluster, financing = cluster_of(gpus, until_ms), None
     if deliver_by is None:
         on_step(f"issuing the shares of {cluster.spec['gpuCount']!r} GPUs")
@@ -79,7 +112,7 @@ async def open_cluster(
     on_step("funding the customers")
     await inference.fund_customers(actors)
     on_step("setting up inference payments")
-    await inference.sell_toy_model(actors, cluster_id, token_price, fleet, upstream_url)
+    await inference.sell_toy_model(actors, cluster_id, token_price, gateway)
     first_epoch = (await actors.platform.cluster(cluster_id)).first_epoch
     opened = opened_of(actors.platform.deployment, gpus, cluster, first_epoch)
     return replace(opened, financing=financing)

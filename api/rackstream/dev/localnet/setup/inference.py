@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import (
     CUSTOMER_FUNDS_USD6,
@@ -14,6 +12,7 @@ from rackstream.dev.localnet.cluster_setup import (
     YEAR_SECONDS,
 )
 from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.services import GatewayOptions
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.features.payments import fleet_file
@@ -45,16 +44,16 @@ async def authorise(actors: Actors, payer: Account, key: Account, limit_usd6: in
 
 
 async def sell_toy_model(
-    actors: Actors, cluster_id: ClusterId, price: Price, fleet: Path, url: str
+    actors: Actors, cluster_id: ClusterId, price: Price, gateway: GatewayOptions
 ) -> None:
-    """Register the n-gram model with its royalty, and write its server and price to `fleet`."""
+    """Register the n-gram model with its royalty, and add it to the gateway's fleet file."""
     owner = dev_accounts.MODEL_OWNER
     if await find_model(actors.platform, owner.address, MODEL) is None:
         await actors.run(owner, payments.register_model, MODEL, ROYALTY_BPS)
     operator = dev_accounts.account(dev_accounts.OPERATOR)
     signed = await sign_quote(actors, operator, cluster_id, MODEL, price, owner.address)
-    server = fleet_file.Server(cluster_id, url, SLOTS, {MODEL: MODEL}, MODEL)
-    fleet_file.put_quote(fleet, signed, server)
+    server = fleet_file.Server(cluster_id, gateway.upstream_url, SLOTS, {MODEL: MODEL}, MODEL)
+    fleet_file.put_quote(gateway.fleet, signed, server)
 
 
 async def sign_quote(

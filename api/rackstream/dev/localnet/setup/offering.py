@@ -6,6 +6,7 @@ The chain's clock moves on by OFFERING_SECONDS.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Mapping
 from dataclasses import replace
 
 from rackstream.chain.explain import explain
@@ -30,6 +31,8 @@ from rackstream.formatting import dollars
 _EXCLUDED_COUNTRY = 900
 """The country that the offering excludes. No real country has this code, so no user is refused."""
 
+_DELIVERY_NOTE = hashlib.sha256(b"delivery note").digest()
+
 FIRST_PROSPECTUS = b"""Rackstream Cluster 1: prospectus
 
 This offering is an example on a local chain. Its GPUs, its dollars and its parties are not real.
@@ -46,6 +49,24 @@ async def offer(actors: Actors, cluster_id: int, cluster: ClusterFile, sponsor: 
     await actors.run(sponsor, creation.finalize, cluster_id, cluster)
     registrar = dev_accounts.account(REGISTRAR).signer
     await actors.chain.call(registrar, actors.platform.registry, "openFunding", cluster_id)
+
+
+def charter_for(
+    spec: Mapping[str, bytes | int], operator: Account, test_epochs: int
+) -> CharterTerms:
+    """Build a charter without holding rules. It caps running costs at those in `spec`."""
+    return CharterTerms(
+        operator=operator.address,
+        transfer_agent=dev_accounts.account(dev_accounts.TRANSFER_AGENT).address,
+        max_tariff=int(spec["tariffUsd6PerKwh"]),
+        max_contracted_rate=int(spec["contractedRateUsd6PerGpuHour"]),
+        test_epochs=test_epochs,
+        min_holding=0,
+        max_holding=0,
+        max_holders=0,
+        locked_until=(0, 0, 0),
+        excluded_countries=(),
+    )
 
 
 class OfferingSetup:
@@ -116,7 +137,7 @@ class OfferingSetup:
             coin = actors.platform.stablecoin
             await self._chain.call(lender.signer, coin, "approve", facility, part)
         await self._chain.move_to(self._offered_at + local_financing.OFFERING_SECONDS)
-        await actors.run(TRUSTEE, cluster_plans.go_live, self._cluster_id, _digest("delivery note"))
+        await actors.run(TRUSTEE, cluster_plans.go_live, self._cluster_id, _DELIVERY_NOTE)
         await self._note("The trustee certifies the GPUs, and the cluster goes live")
         return LocalFinancing(
             self._offering.address,
@@ -152,23 +173,9 @@ def _plan(cluster: ClusterFile, closes_at: int, deliver_by: int) -> OfferingPlan
         payee=dev_accounts.SUPPLIER.address,
         prospectus=hashlib.sha256(FIRST_PROSPECTUS).digest(),
     )
-    charter = CharterTerms(
-        operator=dev_accounts.operator().address,
-        transfer_agent=dev_accounts.account(dev_accounts.TRANSFER_AGENT).address,
-        max_tariff=int(cluster.spec["tariffUsd6PerKwh"]),
-        max_contracted_rate=int(cluster.spec["contractedRateUsd6PerGpuHour"]),
-        test_epochs=1,
-        min_holding=0,
-        max_holding=0,
-        max_holders=0,
-        locked_until=(0, 0, 0),
-        excluded_countries=(_EXCLUDED_COUNTRY,),
-    )
+    charter = charter_for(cluster.spec, dev_accounts.account(dev_accounts.OPERATOR), test_epochs=1)
+    charter = replace(charter, excluded_countries=(_EXCLUDED_COUNTRY,))
     loan = LoanLimits.over(
         local_financing.loan_usd6(hardware_usd6), local_financing.RATE_BPS, local_financing.PERIODS
     )
     return OfferingPlan(terms, charter, (loan,), hardware_usd6)
-
-
-def _digest(document: str) -> bytes:
-    return hashlib.sha256(document.encode()).digest()

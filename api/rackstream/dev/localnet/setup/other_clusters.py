@@ -14,13 +14,12 @@ from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.services import Telemetry
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.dev.localnet.setup.first_cluster import issue, next_cluster_id
-from rackstream.dev.localnet.setup.offering import FIRST_PROSPECTUS, offer
+from rackstream.dev.localnet.setup.offering import FIRST_PROSPECTUS, charter_for, offer
 from rackstream.domain.attestation.promise import name_with_pdi
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.offering_terms import (
     DEFAULT_TEST_EPOCHS,
-    CharterTerms,
     LoanLimits,
     OfferingPlan,
     SaleTerms,
@@ -139,7 +138,7 @@ async def open_offering(actors: Actors, documents: Path) -> None:
         "tariffUsd6PerKwh": 150_000,
         "contractedRateUsd6PerGpuHour": 250_000,
     }
-    plan = _plan(int(spec["pricePaidUsd6"]), await actors.chain.now())
+    plan = _plan(spec, await actors.chain.now())
     terms = (line for line in plan.describe() if "prospectus" not in line)
     prospectus = _PROSPECTUS.format(terms="\n".join(f"- {line}" for line in terms)).encode()
     _write_prospectuses(documents, prospectus)
@@ -161,7 +160,7 @@ def _write_prospectuses(documents: Path, third: bytes) -> None:
     (documents / "prospectus-3.txt").write_bytes(third)
 
 
-def _plan(hardware_usd6: int, now: int) -> OfferingPlan:
+def _plan(spec: dict[str, bytes | int], now: int) -> OfferingPlan:
     """Plan the offering: shares pay at least 70 % of the price, and a senior loan the rest."""
     today = now // SECONDS_A_DAY
     sale = SaleTerms(
@@ -174,16 +173,12 @@ def _plan(hardware_usd6: int, now: int) -> OfferingPlan:
         payee=dev_accounts.SUPPLIER.address,
         prospectus=bytes(32),
     )
-    charter = CharterTerms(
-        operator=dev_accounts.THIRD_OPERATOR.address,
-        transfer_agent=dev_accounts.account(dev_accounts.TRANSFER_AGENT).address,
+    charter = replace(
+        charter_for(spec, dev_accounts.THIRD_OPERATOR, DEFAULT_TEST_EPOCHS),
         max_tariff=200_000,
         max_contracted_rate=300_000,
-        test_epochs=DEFAULT_TEST_EPOCHS,
-        min_holding=0,
         max_holding=2_000 * SHARE,
-        max_holders=0,
         locked_until=(today + 730, today + 365, today + 365),
-        excluded_countries=(),
     )
-    return OfferingPlan(sale, charter, (LoanLimits.over(168_000 * USD, 1_100, 36),), hardware_usd6)
+    loan = LoanLimits.over(168_000 * USD, 1_100, 36)
+    return OfferingPlan(sale, charter, (loan,), int(spec["pricePaidUsd6"]))
