@@ -1,4 +1,4 @@
-"""The console's verbs, as listed by `help()`. They wrap the library for interactive use.
+"""The console's commands ("verbs"), which wrap the library for interactive use.
 
 A verb prints its result. Read-only verbs also return it as plain data (`results.py`). Expected
 errors are printed without a traceback, and the verb returns None. Each verb verifies the deployment
@@ -73,7 +73,7 @@ def _reader(example: str) -> Callable[..., object]:
 
 
 class InvestorConsole:
-    """The verbs. `account` signs unless a verb names another one as `who`."""
+    """The functions that the console offers. `account` signs, unless a call passes `who`."""
 
     def __init__(
         self,
@@ -87,14 +87,14 @@ class InvestorConsole:
         self._opened = ExitStack()
 
     def verbs(self) -> Mapping[str, Callable[..., Rows | Record | None]]:
-        """The functions by their names in the console."""
+        """Return the console's functions by name."""
         return {name: self._for_typing(getattr(self, name)) for name in _EXAMPLES}
 
     # -- investing ---------------------------------------------------------------------------------
 
     @_verb("use('TEST::10')")
     def use(self, who: object = None) -> None:
-        """Choose the account that all verbs use, and show it with the chain."""
+        """Choose the account that later verbs use, and show it and the connected chain."""
         account = account_of(self._or_me(who))
         self._account = account
         alias = f"TEST::{account.index}" if hasattr(account, "index") else account.alias
@@ -161,10 +161,10 @@ class InvestorConsole:
 
     @_verb("claim()")
     def claim(self, who: object = None, sender: object = None, *, yes: bool = True) -> None:
-        """Pay out an account's income, proceeds, loan payments and refunds, to it or its payee.
+        """Pay an account all its claimable income, proceeds, loan payments and refunds.
 
-        `sender` sends the transaction and pays the gas. Default: the account itself if it is in
-        ape; on a local chain otherwise TEST::0. With `yes=False` it asks first.
+        `sender` sends the transaction and pays the gas. The default is the account itself if ape
+        has it, or else TEST::0 on a local chain. With `yes=False`, you are asked to confirm first.
         """
         who = self._or_me(who)
         owner = address_of(who)
@@ -235,7 +235,7 @@ class InvestorConsole:
         who: object = None,
         until: str | None = None,
     ) -> Order:
-        """Pledge your shares to a module, until a date in UTC (`until`) or its release."""
+        """Pledge your shares to a contract, until it releases them or until a UTC date."""
         return self._order(
             who,
             pledges.create,
@@ -254,7 +254,7 @@ class InvestorConsole:
         amount: Amount | None = None,
         who: object = None,
     ) -> Order:
-        """As their taker, release shares that an owner pledged (default: all)."""
+        """Release shares that `owner` has pledged to you (default: all)."""
         values = {"owner": address_of(owner), "amount": _units(amount)}
         return self._order(who, pledges.release, cluster_id=cluster_id, **values)
 
@@ -312,12 +312,12 @@ class InvestorConsole:
 
     @_verb("confirm(1)")
     def confirm(self, order_id: int, who: object = None) -> Order:
-        """As trustee, confirm an order."""
+        """As trustee, confirm a legal order."""
         return self._order(who, orders.confirm, order_id=order_id)
 
     @_verb("execute(1)")
     def execute(self, order_id: int, who: object = None) -> Order:
-        """Execute a confirmed order after its waiting time. Anybody can do this."""
+        """Execute a confirmed legal order after its waiting time."""
         return self._order(who, orders.execute, order_id=order_id)
 
     # -- offerings, loans, votes and auctions ------------------------------------------------------
@@ -452,7 +452,7 @@ def load_ipython_extension(shell: Any) -> None:
 
 
 def _send(order: Order, *, asks: bool) -> None:
-    """Send an order whose terms were printed. It prints each transaction and the result."""
+    """Send an order whose terms were already printed. If `asks`, get confirmation first."""
     while order.transactions:
         if asks:
             ask_to_sign()

@@ -1,4 +1,4 @@
-"""The data that the console's verbs return: that of `--json`, with amounts as integers."""
+"""The data that the console's verbs return. It matches `--json`, but amounts are integers."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from rackstream.library.results import Printout, with_integers
 
 
 class Shown:
-    """A result that prints as the verb's tables. The verb itself prints them, so that they appear
-    in scripts too. The console therefore does not echo the result."""
+    """A mixin for results that print as tables. It suppresses the console's echo of a new result,
+    because the verb has already printed it."""
 
     def keep(self, printout: Printout) -> None:
         self._printout, self._cell = printout, _cell()
@@ -40,12 +40,12 @@ def result_of(printout: Printout) -> Rows | Record:
 
 
 def is_at_terminal() -> bool:
-    """Whether a person types the verbs. `console -c` runs them in a shell without a terminal."""
+    """Whether the console is interactive. It is not under `console -c`."""
     shell = getattr(builtins, "get_ipython", None)
     return shell is not None and hasattr(shell(), "prompt_for_code") and sys.stdin.isatty()
 
 
 def _cell() -> int | None:
-    """The number of the console's current input, from a built-in that IPython adds."""
+    """Return IPython's number for the current input, or None outside IPython."""
     shell = getattr(builtins, "get_ipython", None)
     return None if shell is None else int(shell().execution_count)

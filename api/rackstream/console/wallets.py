@@ -14,7 +14,7 @@ from rackstream.types import LOCAL_CHAIN_ID
 
 
 def default_account() -> str:
-    """The profile's account if the profile is for this node, else TEST::0 on a local chain."""
+    """Return the profile's account if it is for this node, else TEST::0 on a local chain."""
     stored = profiles.load()
     profile = stored.by_name.get(stored.current or "")
     if profile and profile.account and node_url() in profile.rpc_url.split(","):
@@ -25,7 +25,7 @@ def default_account() -> str:
 
 
 def address_of(who: object) -> str:
-    """The address for an address, alias or account. Raises InvalidInput with an example."""
+    """Resolve an address, alias or ape account to an address. Raises InvalidInput."""
     address = getattr(who, "address", None)
     if address is not None:
         return str(address)
@@ -35,7 +35,7 @@ def address_of(who: object) -> str:
 
 
 def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
-    """The account that sends a claim for `owner`."""
+    """Choose the account that sends `owner`'s claim and pays its gas."""
     if isinstance(sender, AccountAPI):
         return sender
     if isinstance(sender, str):
@@ -55,7 +55,7 @@ def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
 
 
 def account_of(who: object) -> AccountAPI:
-    """The account that signs. Raises InvalidInput if it is not in ape."""
+    """Resolve an address or alias to an ape account that can sign. Raises InvalidInput."""
     if isinstance(who, AccountAPI):
         return who
     address = address_of(who)

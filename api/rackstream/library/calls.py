@@ -72,9 +72,10 @@ class PausingRun(Run):
 
 
 class Call:
-    """One run of a verb. `question` is the plan at which it is paused, or None once it has ended.
+    """One run of a command, which pauses when it needs confirmation.
 
-    With `output`, the verb prints as a command does. Otherwise it is silent.
+    `question` is the plan to confirm, or None once the command has ended. Without `output`, the
+    command prints nothing.
     """
 
     run: PausingRun
@@ -109,7 +110,7 @@ class Call:
         await self._answered
 
     def resume(self) -> None:
-        """Run the verb until its next question or its end. Raises the verb's error."""
+        """Run the command until it needs confirmation or ends. Raises the command's error."""
         if self._loop.is_closed():
             raise Conflict("the connection is closed")
         self.question, self._asked = None, self._loop.create_future()
@@ -127,15 +128,15 @@ class Call:
                 self._task.result()
 
     def abandon(self) -> None:
-        """End a paused verb. Its connection is closed when the loop runs next."""
+        """Cancel a paused command. Its connection is closed when the event loop next runs."""
         self.question = None
         with suppress(RuntimeError):  # The loop is closed, and so is the verb.
             self._loop.call_soon_threadsafe(self._task.cancel)
 
 
 def wait_for(loop: asyncio.AbstractEventLoop, work: Awaitable[object]) -> None:
-    """Run `loop` until `work` is done. If this thread already runs a loop, as in a notebook,
-    another thread runs this one."""
+    """Run `loop` until `work` is done. Uses a second thread if this thread already runs an event
+    loop, as in a notebook."""
     if not _has_running_loop():
         loop.run_until_complete(work)
         return
@@ -150,7 +151,7 @@ def wait_for(loop: asyncio.AbstractEventLoop, work: Awaitable[object]) -> None:
 
 
 def close_loop(loop: asyncio.AbstractEventLoop) -> None:
-    """End the paused verbs, and close their connections."""
+    """Cancel all paused commands, close their connections, and close the event loop."""
     if tasks := asyncio.all_tasks(loop):
         for task in tasks:
             task.cancel()
@@ -168,7 +169,7 @@ def _has_running_loop() -> bool:
 
 @contextmanager
 def library_errors() -> Iterator[None]:
-    """Raise each expected error as a RackstreamError that names keywords instead of flags."""
+    """Convert a command's errors to RackstreamError, with its flags renamed to Python keywords."""
     try:
         yield
     except click.Abort:
@@ -189,7 +190,7 @@ def library_errors() -> Iterator[None]:
 
 
 def _with_keywords(message: str) -> str:
-    """`--min-shares` becomes `min_shares`, except within a command in backticks."""
+    """Rewrite flags such as `--min-shares` as `min_shares`, except inside backticks."""
     return re.sub(
         r"`[^`]*`|--([a-z][a-z-]*)",
         lambda found: found[1].replace("-", "_") if found[1] else found[0],

@@ -17,7 +17,7 @@ from rackstream.types import Address
 async def find_contract(
     platform: Platform, name: str, cluster: object, address: str | None
 ) -> tuple[Address, Sequence[AbiEntry]]:
-    """A contract's address, and the ABI of its own release. Raises InvalidInput or NotFound."""
+    """Find a contract's address and the ABI of its release. Raises InvalidInput or NotFound."""
     releases = platform.releases
     if name == "Stablecoin":
         return platform.stablecoin.address, releases.current().contracts["TestUsd"].abi

@@ -20,8 +20,8 @@ VALID_SECONDS: Final = 600
 
 
 class NewTerms(Conflict):
-    """An order's first steps were sent, and its next steps have terms that were not shown. The
-    order now holds these steps, and can be sent again."""
+    """An order's first steps were sent, but its next steps have terms that were not shown yet.
+    Review the order, and call `send` again."""
 
     code = "new-terms"
 
@@ -39,7 +39,7 @@ class Outcome:
 
 
 class Order:
-    """A checked plan. Nothing is sent before `send`. It prints as the command's confirmation.
+    """Transactions that are checked but not sent until `send`. Print it to review its terms.
 
     Attributes:
         terms: Prices, deadlines and risks that the signer must see.

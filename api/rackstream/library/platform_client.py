@@ -1,4 +1,4 @@
-"""The investor's and lender's verbs. Each one runs the command of the same purpose."""
+"""The library's methods for investors and lenders. Each one runs the matching CLI command."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ ClusterName = int | str
 
 
 class PlatformClient:
-    """A connection to one deployment, made by `rackstream.connect`. It is not thread-safe.
+    """A connection to one platform, made by `rackstream.connect`. It is not thread-safe.
 
     An `owner` is an address, an alias or an account; the default is the connection's account.
-    `options` are the flags of the verb's command: `again=True` for `--again`.
+    `options` are the flags of the matching command, such as `again=True` for `--again`.
     """
 
     def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:
@@ -63,7 +63,7 @@ class PlatformClient:
         self.close()
 
     def close(self) -> None:
-        """Drop the orders that were not sent."""
+        """Close the connection, and discard the orders that were not sent."""
         self._runner.close()
 
     @cached_property
@@ -85,7 +85,7 @@ class PlatformClient:
     def contract(
         self, name: str, cluster: ClusterName | None = None, *, address: str | None = None
     ) -> Contract:
-        """A web3 contract by its name in Solidity, with the ABI of the release that is deployed.
+        """Return a web3 contract object, by the contract's Solidity name, with its deployed ABI.
 
         "ClusterShare" and "Vehicle" need `cluster`. A cluster's other contracts need `address`.
         """
@@ -109,10 +109,10 @@ class PlatformClient:
         return results.Uptime.read(self._read(income.uptime, cluster_id, hours=hours))
 
     def outlook(self, cluster_id: ClusterName, **own: object) -> results.Outlook:
-        """The return on $1,000 if rents stay flat or fall.
+        """The expected return on $1,000 if GPU rents stay flat or fall.
 
-        `price`, `rent` and `resale` in dollars, and `utilisation` (hours sold) and `rent_change`
-        in per cent, replace the assumptions.
+        To override an assumption, pass `price`, `rent` or `resale` in dollars, or `utilisation`
+        (hours sold) or `rent_change` in per cent.
         """
         return results.Outlook.read(self._read(show_outlook, cluster_id, **own))
 
@@ -127,7 +127,7 @@ class PlatformClient:
         return Rows(ListedTrade, found.rows("trades"))
 
     def offerings(self) -> Rows[ListedOffering]:
-        """All shares that are or were offered: price, progress, state."""
+        """All offerings of new shares, past and present: price, progress and state."""
         return Rows(ListedOffering, self._runner.read(offerings.list_offerings).rows("offerings"))
 
     def offering(self, cluster_id: ClusterName) -> results.Offering:
@@ -139,7 +139,7 @@ class PlatformClient:
         return Rows(ListedLoan, self._runner.read(loans.list_loans).rows("loans"))
 
     def loan(self, cluster_id: ClusterName) -> results.Loans:
-        """A cluster's loans: how well they are covered, what was paid, what falls due when."""
+        """A cluster's loans: coverage ratios, past payments and repayment schedules."""
         return results.Loans.read(self._read(loans.view, cluster_id))
 
     def share_loans(self, cluster_id: ClusterName) -> results.ShareLoans:
@@ -151,7 +151,7 @@ class PlatformClient:
         return results.Leases.read(self._runner.read(leases.list_leases))
 
     def proposals(self, cluster_id: ClusterName) -> Rows[HolderProposal]:
-        """A cluster's proposals: what each changes in dollars, and its votes."""
+        """A cluster's proposals, each with its effect in dollars and its votes."""
         return Rows(HolderProposal, self._read(votes.list_proposals, cluster_id).rows("proposals"))
 
     def auction(self, cluster_id: ClusterName) -> results.Auction:
@@ -185,8 +185,8 @@ class PlatformClient:
     ) -> results.Statement:
         """An account's income and payouts in a year (default: this one), by month.
 
-        `file`, which ends in .xlsx, .csv or .json, gets every day. Days begin at midnight of
-        `zone`. `currency` and `rates` are as in `portfolio`.
+        Pass `file` (.xlsx, .csv or .json) to also save the daily figures, and `zone` for the time
+        zone of the days. `currency` and `rates` are as in `portfolio`.
         """
         year = datetime.now(UTC).year if year is None else year
         found = self._read_account(statements.show, owner, year=year, **options)
@@ -202,7 +202,7 @@ class PlatformClient:
         dollars: Amount | None = None,
         **options: object,
     ) -> Order:
-        """Buy `shares`, or for at most `dollars`, from the best offers. `price` posts an offer."""
+        """Buy a number of shares, or spend `dollars`. With `price`, post an offer instead."""
         return self._order(trades.buy, cluster_id, shares=shares, dollars=dollars, **options)
 
     def sell(
@@ -213,7 +213,7 @@ class PlatformClient:
         dollars: Amount | None = None,
         **options: object,
     ) -> Order:
-        """Sell `shares`, or for at most `dollars`, to the best offers. `price` posts an offer."""
+        """Sell a number of shares, or `dollars` worth. With `price`, post an offer instead."""
         return self._order(trades.sell, cluster_id, shares=shares, dollars=dollars, **options)
 
     def subscribe(self, cluster_id: ClusterName, shares: Amount, **options: object) -> Order:
@@ -225,7 +225,7 @@ class PlatformClient:
         return self._order(loans.fund, cluster_id, amount=dollars, **options)
 
     def claim(self, owner: object = None) -> Order:
-        """Pay out an account's income, proceeds, loan payments and refunds, to it or its payee."""
+        """Pay an account all its claimable income, proceeds, loan payments and refunds."""
         return self._runner.order(claims.claim, **parse(claims.claim, owner=owner))
 
     def borrow(self, offer: str, dollars: Amount, **options: object) -> Order:
@@ -245,7 +245,7 @@ class PlatformClient:
         return self._runner.order(leases.rent, **values)
 
     def delegate(self, cluster_id: ClusterName, to: object = None) -> Order:
-        """Give your shares a vote, or let `to` vote with them."""
+        """Activate your shares' votes, or let `to` vote with them."""
         return self._order(votes.delegate, cluster_id, to=to)
 
     def propose(self, cluster_id: ClusterName, **options: object) -> Order:
@@ -261,15 +261,15 @@ class PlatformClient:
         return self._order(auctions.enforce, cluster_id, amount=dollars, **options)
 
     def bid(self, cluster_id: ClusterName, dollars: Amount, **options: object) -> Order:
-        """Bid for a cluster, and pay the bid."""
+        """Bid for a cluster in its auction. The bid is paid at once."""
         return self._order(auctions.bid, cluster_id, amount=dollars, **options)
 
     def withdraw_bid(self, cluster_id: ClusterName) -> Order:
-        """Take back your outbid money."""
+        """Withdraw the money of your losing bids."""
         return self._order(auctions.withdraw, cluster_id)
 
     def refinance(self, cluster_id: ClusterName, **options: object) -> Order:
-        """Propose a new loan for an old one, with the options of `rackstream loan refinance`."""
+        """Propose a new loan that repays an old one. `options` are those of `loan refinance`."""
         return self._order(loans.refinance, cluster_id, **options)
 
     def _read(self, verb: Verb, cluster_id: ClusterName, **options: object) -> Printout:

@@ -39,7 +39,7 @@ _Row = TypeVar("_Row", bound=Model)
 
 @dataclass(frozen=True)
 class Printout:
-    """A verb's output: the document of `--json`, and the tables and texts that it prints."""
+    """A command's output: its `--json` data, and the tables and texts that it prints."""
 
     document: Any
     parts: Sequence[RenderableType]
@@ -159,7 +159,7 @@ class Portfolio(Result, PortfolioAnswer):
 
 
 class Pledge(Model):
-    """Shares pledged to `taker`, in 10⁻⁶ share. `assigned` of them earn income for `payee`."""
+    """Shares pledged to `taker`, in millionths. `payee` gets the income of `assigned` of them."""
 
     cluster_id: int
     taker: str
@@ -203,7 +203,7 @@ class ShareLoans(Result):
 
 
 class Outlook(Result, OutlookAnswer):
-    """The return on $1,000 in each case."""
+    """A share's expected return in each scenario for GPU rents."""
 
 
 class Offering(Result, OfferingAnswer):

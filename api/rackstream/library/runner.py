@@ -1,4 +1,4 @@
-"""Turns the verbs of the command line into results and orders."""
+"""Runs CLI commands for the library, and returns their results or unsent orders."""
 
 from __future__ import annotations
 
@@ -28,10 +28,9 @@ _Value = TypeVar("_Value")
 
 
 class Runner:
-    """Runs verbs on one connection. The first verb verifies the deployment record.
+    """Runs CLI commands on one connection. The first one verifies the deployment record.
 
-    Each verb gets its own client of the chain, as a command does. A verb's `cluster_id` can be a
-    share's symbol.
+    Each command gets its own chain client. Its `cluster_id` can be a share's symbol.
     """
 
     def __init__(self, connection: Connection, output: Console | None = None) -> None:
@@ -52,7 +51,7 @@ class Runner:
         return Order(self._call(verb.needs, _action(verb, values)), self)
 
     def fetch(self, read: Callable[[Run], Awaitable[_Value]]) -> _Value:
-        """The result of a function that reads the chain."""
+        """Run an async function that reads the chain, and return its result."""
         found: list[_Value] = []
 
         async def keep(run: Run) -> None:
@@ -72,8 +71,8 @@ class Runner:
 
 
 def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any]:
-    """Check and convert a verb's values as the command line does, so amounts are given in dollars.
-    `options` are named like the flags or the parameters. The cluster is passed separately."""
+    """Parse Python arguments with a command's own CLI parser, so that amounts are in dollars.
+    `options` are named like the flags. The cluster is not parsed here."""
     words, flags = [], {parameter.name: parameter.opts[0] for parameter in verb.own}
     for name, given in options.items():
         flag = flags.get(name, f"--{name.replace('_', '-')}")

@@ -1,4 +1,4 @@
-"""An account's income statement as a verb, with a table by month."""
+"""Reads an account's income statement for the library, and tabulates it by month."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ show = Verb("statement", _show, Needs())
 
 
 def table(statement: IncomeStatement) -> Table:
-    """The months in which something was earned or paid."""
+    """Tabulate a statement by month, omitting months without income or payments."""
     columns, rates = statement.amounts, statement.rates
     for title in ("interest paid", "trades"):
         if not columns[title]:

@@ -66,7 +66,7 @@ def _serve(settings: WebSettings) -> int:
 
 
 def _local_node(settings: WebSettings) -> str | None:
-    """Return the node's URL if node and chain are local, else None: other URLs can hold secrets."""
+    """Return the node's URL for browser wallets, but only a local one: others can hold secrets."""
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     return url if is_local and settings.chain_id == LOCAL_CHAIN_ID else None
@@ -87,7 +87,7 @@ def _paymaster(settings: WebSettings, platform: Platform) -> Paymaster | None:
 
 
 def _index(settings: WebSettings, client: ChainClient, on_failure: OnFailure) -> ChainIndex | None:
-    """The index of past events, if there is a database for it."""
+    """Create the database index of past events, or return None if no database is configured."""
     if settings.database_url is None:
         return None
     return ChainIndex(

@@ -40,7 +40,7 @@ _EXPOSED_HEADERS: Final = ("ETag", REQUEST_ID_HEADER, "Retry-After")
 
 
 def create_api(features: Sequence[Routes], cors_origins: Sequence[str]) -> FastAPI:
-    """Create the API's application, which web pages of `cors_origins` may call."""
+    """Create the REST API's application. Browsers may call it from `cors_origins`."""
     app = make_app(
         title="Rackstream clusters and portfolios",
         summary="What GPU clusters earn, and who gets it.",
@@ -60,7 +60,7 @@ def create_api(features: Sequence[Routes], cors_origins: Sequence[str]) -> FastA
 
 
 class ApiPaths:
-    """Middleware of the pages that passes the API's paths on to `api`."""
+    """Middleware that routes `/v1` and the API docs to `api`, and everything else to the pages."""
 
     def __init__(self, app: ASGIApp, api: ASGIApp) -> None:
         self._app = app

@@ -137,12 +137,11 @@ def create_app(
     platform_url: str | None = None,
     record: Callable[[], Deployment] | None = None,
 ) -> FastAPI:
-    """Create the application. It keeps `index` up to date, and closes `client` at shutdown.
+    """Create the web application. It keeps `index` up to date, and closes `client` at shutdown.
 
-    For `depth` and `cache_seconds` see `ChainReader`. At most `max_streams` event streams are open;
-    they end when `stopping` is set. Web pages of `cors_origins` can use the API. Operators see the
-    state of their nodes if there are reporters. `WebSettings` explains the other URLs. `record` is
-    a function that rereads the deployment record for the platform file.
+    `WebSettings` explains most arguments, and `ChainReader` explains `depth` and `cache_seconds`.
+    Open event streams end when `stopping` is set. `record` is a function that rereads the
+    deployment record for the platform file.
     """
 
     @asynccontextmanager

@@ -21,7 +21,7 @@ from rackstream.kit.web.site import Site
 
 @dataclass(frozen=True)
 class Card:
-    """A cluster in a list. `loans` are open for deposits; `outlook` is None while it loads."""
+    """The data that a list shows for one cluster. `loans` has only those open for deposits."""
 
     priced: PricedCluster
     offering: OfferingPage | None

@@ -32,8 +32,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/cluster/{cluster_id}")
 async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
-    """Show a cluster, with charts of the last `hours`. After a transaction, the page requests the
-    figures `since` its block."""
+    """Show a cluster, with charts of the last `hours`."""
     zoom = next((span for span in ZOOMS if str(span) == hours), HOURS)
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
@@ -73,8 +72,7 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
 
 @routes.page("/cluster/{cluster_id}/offering")
 async def offering_page(request: Request, cluster_id: str) -> Response:
-    """Show an offering and the form to subscribe. After a transaction, the page requests the
-    figures `since` its block."""
+    """Show an offering and the form to subscribe."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number = parse_id(cluster_id)
@@ -98,7 +96,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
 
 @routes.page("/cluster/{cluster_id}/documents/{digest}")
 async def get_document(request: Request, cluster_id: str, digest: str) -> Response:
-    """Serve a document that matches its hash. It is a download, since it could be hostile HTML."""
+    """Serve a cluster's document by its hash, always as a download: it could be hostile HTML."""
     site, number = site_of(request), parse_id(cluster_id)
     reading = await site.get(ChainReader).latest()
     offering = await site.get(OfferingCache).offering(reading, number)
@@ -116,7 +114,7 @@ async def get_document(request: Request, cluster_id: str, digest: str) -> Respon
 async def _documents(
     site: Site, cluster: ClusterReading, offering: OfferingReading | None
 ) -> tuple[Document | None, list[Document]]:
-    """The prospectus, and the documents of the specification."""
+    """Find the cluster's prospectus and its other documents among the server's files."""
     folder, digest = site.get(DocumentFolder), offering.terms.prospectus if offering else None
     return (
         await folder.prospectus(cluster.id, digest) if digest else None,

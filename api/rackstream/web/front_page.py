@@ -1,4 +1,4 @@
-"""The first page: each investment with its return and its risks."""
+"""The front page, which lists each cluster with its return and its risks."""
 
 from __future__ import annotations
 

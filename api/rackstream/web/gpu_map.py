@@ -1,4 +1,4 @@
-"""Reads each GPU's hours from a reporter. The chain has only a cluster's totals."""
+"""Reads each GPU's hourly use from a reporter, for a heat map. The chain has only totals."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class _Series(BaseModel):
 
 @dataclass(frozen=True)
 class GpuRow:
-    """A row for one GPU or several adjacent ones: seconds in service, lost and busy, by hour."""
+    """A heat map row for one or more GPUs. Each hour has seconds in service, down and busy."""
 
     name: str
     uuid: str
@@ -65,7 +65,7 @@ class GpuRow:
 
 @dataclass(frozen=True)
 class GpuMap:
-    """Each hour's GPU times by UUID, oldest first. The last hour ends at Unix second `until`."""
+    """A heat map of each GPU's use by hour, oldest first. The last hour ends at time `until`."""
 
     hours: Sequence[Mapping[str, GpuTime]]
     until: int
@@ -104,7 +104,7 @@ class GpuMapReader:
         self._turns = Turns(1, 8)
 
     async def read(self, cluster: ClusterReading, now: int) -> GpuMap | None:
-        """The map of the last reported hours; None while it is still loading in the background."""
+        """Return the heat map of the last reported hours; None while it loads in the background."""
         end = cluster.reports.next_epoch
         epochs = range(max(cluster.registered.first_epoch, end - HOURS), end)
         if epochs and cluster.spec.gpu_count <= MAX_GPUS:

@@ -57,7 +57,6 @@ class AccountHistory:
 async def cluster_history(
     queries: IndexQueries | None, cluster_id: ClusterId, last_hours: int = HOURS
 ) -> ClusterHistory | None:
-    """Read a cluster's history; None if the index has none."""
     if queries is None:
         return None
     try:
@@ -84,7 +83,6 @@ async def cluster_history(
 
 
 async def account_history(queries: IndexQueries | None, account: Address) -> AccountHistory | None:
-    """Read an account's history; None if the index has none."""
     if queries is None:
         return None
     try:
@@ -116,7 +114,6 @@ async def account_history(queries: IndexQueries | None, account: Address) -> Acc
 
 
 def _left_out(error: RackstreamError) -> None:
-    """Handle a failure of the index: the page omits the sections that need it."""
     _log.warning("page without history", code=error.code, reason=error.message)
 
 

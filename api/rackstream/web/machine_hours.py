@@ -23,7 +23,7 @@ _HEIGHT: Final = 56
 
 @dataclass(frozen=True)
 class MachineHours:
-    """Consecutive hours, oldest first. Charts have gaps where no GPU was in service."""
+    """Draws charts of a cluster's consecutive hours, with gaps where no GPU was in service."""
 
     figures: Mapping[Epoch, ClusterFigures]
 
@@ -44,7 +44,7 @@ class MachineHours:
         return _percent_chart("Paid time", values, (0, 50, 100))
 
     def energy(self) -> str:
-        """The energy chart. It comes last, so it has the time axis for all charts."""
+        """Draw the energy chart. It is the lowest chart on the page, so it has the time axis."""
         hours = len(self.figures)
         start = self.until - hours * EPOCH_SECONDS
         slots, words = range(hours, -1, -ceil(hours / 4)), clock

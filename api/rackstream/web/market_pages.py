@@ -72,7 +72,7 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
 
 
 async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[ClusterId]:
-    """Return the newest offered clusters, which may have open loans; [] after the first page."""
+    """List the newest offered clusters, which may want to borrow. Empty after the first page."""
     return [] if after else (await site.get(OfferingCache).offered(reading))[-CLUSTERS_A_PAGE:]
 
 

@@ -1,7 +1,6 @@
-"""An operator's present tasks, derived from the contracts' answers.
+"""Works out the to-do list on a cluster's operator page.
 
-Whether a call would succeed, and what it would move, is asked with `eth_call`: the contracts' rules
-are not repeated here.
+It simulates contract calls to learn what is due, so the contracts' rules are not repeated here.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from rackstream.kit.web.filters import moment
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
 
 LATE_SECONDS: Final = 1_800
-"""The time after an hour's end within which reporters normally agree on it."""
+"""An hour's report counts as late if it is still missing this long after the hour ended."""
 
 _MAX_EPOCHS: Final = 64
 
@@ -49,8 +48,8 @@ class OperatorTask:
 
 @dataclass(frozen=True, slots=True)
 class DueCalls:
-    """The simulated results of due calls at a block. `for_holders` is None if a distribution would
-    fail."""
+    """The simulated results of a cluster's routine calls: epochs to finalise, the holders' part of
+    a distribution (None if it would fail), and whether a new specification is due."""
 
     final_epochs: int
     for_holders: int | None
@@ -58,7 +57,7 @@ class DueCalls:
 
 
 class DueCallReader:
-    """Simulates the calls that anybody can make for a cluster."""
+    """Simulates a cluster's routine calls (finalise, distribute, apply), to see which are due."""
 
     def __init__(self, platform: Platform) -> None:
         self._client = platform.client
@@ -89,7 +88,7 @@ class DueCallReader:
 
 
 def node_tasks(nodes: NodeStates | None) -> list[OperatorTask]:
-    """One task for all nodes that send no samples."""
+    """Return a task to check the nodes that send no samples, if there are any."""
     if nodes is None or not nodes.silent_nodes:
         return []
     silent, affected, whole = nodes.silent_nodes, nodes.silent_gpus, nodes.gpus
@@ -108,7 +107,7 @@ def node_tasks(nodes: NodeStates | None) -> list[OperatorTask]:
 def operator_tasks(
     cluster: ClusterPage, due: DueCalls, tranches: Sequence[TrancheState]
 ) -> list[OperatorTask]:
-    """A cluster's present tasks: problems first, then the operator's possible actions."""
+    """List what is due for a cluster now, and who should do it."""
     reading, now = cluster.reading, cluster.now
     reports, income, number = reading.reports, reading.income, reading.id
     tasks = []

@@ -112,8 +112,8 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "lower": ("PriceLowered", None),
     },
 }
-"""The event of each function that a page prepares, and the event's field that names the sender.
-Events of loans against shares name the loan instead."""
+"""For each contract function: the event that proves its success, and the event's field that names
+the sender, if any."""
 
 _SUBJECTS: Final[Sequence[str]] = (
     "clusterId",
@@ -130,7 +130,7 @@ _SUBJECTS: Final[Sequence[str]] = (
 """The call arguments that must equal the event's fields of the same name, if it has them."""
 
 _SEARCHED_BLOCKS: Final = 2_000
-"""The maximum number of blocks searched in one request. The page continues from there."""
+"""The most blocks searched in one request. The browser's next request continues from there."""
 _REORG_BLOCKS: Final = 12
 
 _NO_REASON: Final = "The contract gave no reason. The transaction may have had too little gas."
@@ -146,7 +146,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @dataclass(frozen=True, slots=True)
 class ExpectedEvent:
-    """An event of `contract` whose fields, where present, have these values."""
+    """An event that would prove a call's success, with the field values that it must have."""
 
     contract: Contract
     name: str
@@ -187,8 +187,8 @@ class Call:
 
 @routes.wallet("/newest-block")
 async def get_newest_block(request: Request, address: str) -> Response:
-    """The newest block, and the address's next `nonce`. A page reads both before the wallet signs,
-    and later searches the following blocks for the transaction."""
+    """Return the newest block and the address's next nonce. The page needs both to find its
+    transaction later, even if the wallet replaces it."""
     client, sender = site_of(request).platform.client, parse_address(address, "address")
     block, nonce = await asyncio.gather(client.block(), client.nonce_of(sender, "pending"))
     return wallet_answer(block=block.number, nonce=nonce)
@@ -239,7 +239,7 @@ async def get_outcome(
 
 @routes.wallet("/obstacle")
 async def get_obstacle(request: Request, address: str, calls: str) -> Response:
-    """Simulate a batch and return the contract's error, which wallets and receipts do not give.
+    """Simulate a batch of calls to get its revert reason, which wallets and receipts do not give.
     `calls` is a comma-separated list of `to:data` pairs."""
     steps = []
     for call in calls.split(","):
@@ -290,7 +290,7 @@ async def _parse_call(platform: Platform, account: Address, to: Address, data: s
 
 
 def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
-    """The contract's name, the function's name and its arguments. Raises TransactionRefused."""
+    """Decode calldata into contract name, function and arguments. Raises TransactionRefused."""
     refusal = TransactionRefused("These pages have not prepared this call.", value=data[:10])
     try:
         calldata = bytes.fromhex(data.removeprefix("0x"))
@@ -308,7 +308,7 @@ def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
 async def _describe(
     platform: Platform, call: Call, events: Sequence[DecodedEvent], receipt: Receipt
 ) -> str | None:
-    """Describe the account's own events. A bundle can also contain those of other accounts."""
+    """Describe a successful call from the account's own events. A bundle can have others too."""
     logs = [event.log for event in events]
     match call.contract.abi.name:
         case "ClusterShare" if events[0].name == "DelegateChanged":
@@ -351,7 +351,7 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """Return the events of the loan in event `own`, including its lenders' deferred payments."""
+    """Select the events about the same share loan as `own`, and its lenders' failed payouts."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}

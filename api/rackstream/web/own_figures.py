@@ -23,7 +23,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.wallet("/account")
 async def get_account(request: Request, address: str) -> Response:
-    """The wallet's dollars and admission, for the page header and the order forms."""
+    """Return the wallet's dollar balance and admission status, for the header and order forms."""
     account, platform = parse_address(address, "address"), site_of(request).platform
     usd6, is_admitted, known = await asyncio.gather(
         platform.stablecoin.balance_of(account),

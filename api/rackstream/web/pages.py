@@ -56,7 +56,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/cluster/{cluster_id}/operator")
 async def get_operator(request: Request, cluster_id: str) -> Response:
-    """The present tasks of the cluster's operator, its reporters and a keeper."""
+    """Show what a cluster's operator, its reporters and a keeper have to do now."""
     site = site_of(request)
     number = parse_id(cluster_id)
     reading = await site.get(ChainReader).latest()
@@ -85,8 +85,7 @@ async def get_portfolio_form(request: Request, address: str | None = None) -> Re
 
 @routes.page("/portfolio/{address}")
 async def get_portfolio(request: Request, address: str, currency: str = "") -> Response:
-    """Show an account's notices, holdings and income. After a transaction, the page requests the
-    figures `since` its block."""
+    """Show an account's notices, holdings and income."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).since(since_block(request))
@@ -159,7 +158,7 @@ async def get_statement_form(request: Request, address: str) -> Response:
 async def get_statement(
     request: Request, address: str, kind: str, year: str = "", zone: str = "UTC", currency: str = ""
 ) -> Response:
-    """The income statement of a year as a file."""
+    """Download an account's income statement for a year."""
     site = site_of(request)
     if kind not in MEDIA_TYPES:
         raise HTTPException(HTTPStatus.NOT_FOUND)
@@ -188,7 +187,7 @@ async def get_livez() -> Response:
 
 @routes.page("/readyz")
 async def get_readyz(request: Request) -> Response:
-    """200 if the contracts can be read, else 503 with the reason."""
+    """Answer 200 if the contracts can be read, or else 503 with the reason."""
     site = site_of(request)
     try:
         reading = await site.get(ChainReader).latest()
@@ -199,7 +198,7 @@ async def get_readyz(request: Request) -> Response:
 
 
 def _chart_of(income: GrowingAmount) -> str:
-    """The income of each coming hour at the rates known now; empty if there is none."""
+    """Draw a chart of the income still to stream, by hour. Empty if there is none."""
     now, end = income.rates[0].since, income.ends_at
     if not income.to_come:
         return ""

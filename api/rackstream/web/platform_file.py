@@ -1,4 +1,4 @@
-"""The platform file: the deployment record, and the URLs that the parties have signed."""
+"""Serves the platform file: the deployment record, and the signed URLs of its services."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ router: Final = APIRouter(include_in_schema=False)
 
 @dataclass(frozen=True)
 class PlatformFile:
-    """Serves the platform file. `record` rereads the record, which grows with each new cluster."""
+    """The platform file's sources. `record` rereads the deployment record, which can grow."""
 
     record: Callable[[], Deployment]
     directory: Directory

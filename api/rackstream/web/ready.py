@@ -1,6 +1,6 @@
-"""The page “Get ready”, and the proxies for the admission service and the paymaster.
+"""The "Get ready" checklist page, and proxies for the admission service and the paymaster.
 
-Both are reached through this server, so the paymaster's URL and the provider's routes stay private.
+The proxies keep the paymaster's URL and the KYC provider's routes private.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class AdmissionsClient(httpx.AsyncClient):
 
 @routes.page("/ready")
 async def get_ready(request: Request) -> HTMLResponse:
-    """Show the checklist, with a QR code of this URL for continuing the order on a phone."""
+    """Show a new investor's checklist, with a QR code for continuing on a phone."""
     url = request.url if len(str(request.url)) <= _MAX_QR_CHARS else request.url.replace(query="")
     code = segno.make_qr(str(url)[:_MAX_QR_CHARS]).svg_data_uri(
         border=3, light="#fff", omitsize=True

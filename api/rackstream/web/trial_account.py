@@ -45,7 +45,7 @@ _Wallet = Annotated[str, Body(embed=True)]
 
 @dataclass(frozen=True)
 class TrialAccount:
-    """Sends one transaction at a time, so that no two get the same nonce."""
+    """A lock around the test accounts' transactions, so that no two get the same nonce."""
 
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 

@@ -1,1 +1,1 @@
-"""The sale of a cluster by auction, and its enforcement by lenders."""
+"""Auctions that sell a whole cluster, by consent or because a loan is in default."""

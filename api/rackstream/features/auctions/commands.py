@@ -66,9 +66,9 @@ async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
 @auction.sends("close", signer="anybody")
 @cluster_argument
 async def close(run: Run, cluster_id: int) -> None:
-    """Sell to the highest bidder once bidding has ended. A keeper does this too.
+    """Sell the cluster to the highest bidder once bidding has ended. Keepers do this too.
 
-    After 14 more days, this ends the auction without a sale.
+    If bidding ended more than 14 days ago, this ends the auction without a sale.
     """
     from rackstream.features.auctions import plans
 
@@ -79,7 +79,7 @@ async def close(run: Run, cluster_id: int) -> None:
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="The bidder. Default: the account that signs.")
 async def withdraw(run: Run, cluster_id: int, owner: Address | None) -> None:
-    """Take back the money of bids that were outbid, or whose auction sold nothing."""
+    """Withdraw a bid that was outbid, or whose auction ended without a sale."""
     from rackstream.features.auctions import plans
 
     plan = await plans.withdraw(run.platform, run.address, cluster_id, owner or run.address)

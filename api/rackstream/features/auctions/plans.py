@@ -97,7 +97,7 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
 
 
 async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Sell to the leading bidder, or end the auction unsold. Raises NotFound, BidRefused."""
+    """Plan to sell to the top bidder, or to end the auction unsold. Raises NotFound, BidRefused."""
     sale, _ = await read_sale(platform, cluster_id)
     now = await platform.now()
     if sale.lot is None:
@@ -122,7 +122,7 @@ def low_bid(sale: Sale) -> str | None:
 
 
 async def pause(platform: Platform) -> str | None:
-    """Return a reason not to close auctions during an income pause or the day after, else None."""
+    """Return a reason to delay closing auctions: income is paused, or was in the last day."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
     reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
     return reason if await platform.now() < until else None
@@ -140,7 +140,7 @@ def ending(sale: Sale, now: int) -> Step | None:
 
 
 async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder: Address) -> Plan:
-    """Refund a bidder's outbid and expired bids. Raises NotFound."""
+    """Plan the refund of a bidder's outbid and expired bids. Raises NotFound."""
     sale, _ = await read_sale(platform, cluster_id)
     if bidder not in sale.refundable_usd6:
         return Plan(note=f"{bidder} has no outbid money to withdraw.")

@@ -24,7 +24,7 @@ from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
 CLOSING_SECONDS: Final = 14 * SECONDS_A_DAY
-"""Auction.CLOSING_SECONDS."""
+"""The time to close an auction after bidding ends. Mirrors Auction.CLOSING_SECONDS."""
 
 _EVENTS: Final = ("BidPlaced", "AuctionClosed")
 _PARALLEL_CALLS: Final = 8
@@ -36,11 +36,11 @@ class Stage(StrEnum):
     BIDDING = "bidding"
     CLOSING = "closing"
     FAILED = "failed"
-    """No bid reached the floor. It can only expire."""
+    """No bid reached the floor price, so the auction can only end unsold."""
     OVERDUE = "overdue"
-    """Nobody closed it in time. It can only expire."""
+    """Nobody closed the auction in time, so it can only end unsold."""
     CURED = "cured"
-    """Lenders forced the auction, but no loan is in default any more. It can only expire."""
+    """The default that caused the auction is over, so the auction can only end unsold."""
     SOLD = "sold"
 
 
@@ -142,7 +142,7 @@ class AuctionReader:
 
     @cached()
     async def sale(self, cluster_id: ClusterId, block: Block) -> Sale | None:
-        """A cluster's Auction at a block; None if the cluster has none."""
+        """Read the state of a cluster's auction. Returns None if it has no Auction contract."""
         platform, at = self._platform, block.number
         vehicle = await offered_by(platform, cluster_id, at)
         if vehicle is None or (governance := await governance_of(vehicle, block=at)) is None:
@@ -195,7 +195,7 @@ class AuctionReader:
 
 
 async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:
-    """By rank, the loans whose default allows a sale."""
+    """Return the addresses, by rank, of the defaulted loans that can force a sale."""
     facilities = await facilities_of(vehicle, at)
     states = await asyncio.gather(*(facility.is_in_default(block=at) for facility in facilities))
     return {
@@ -206,7 +206,7 @@ async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:
 
 
 async def read_sale(platform: Platform, cluster_id: int) -> tuple[Sale, Block]:
-    """A cluster's Auction at the newest block. Raises UnknownCluster, NotFound."""
+    """Read a cluster's auction at the newest block. Raises UnknownCluster, NotFound."""
     await platform.cluster(cluster_id)
     block = await platform.client.block()
     sale = await AuctionReader(platform).sale(ClusterId(cluster_id), block)

@@ -65,7 +65,6 @@ async def get_bid(request: Request, clusters: str, dollars: str) -> Response:
 
 @routes.wallet("/close-auction")
 async def get_close(request: Request, clusters: str) -> Response:
-    """The transaction that ends an auction."""
     return await simulated_step(request, plans.close, parse_clusters(clusters)[0])
 
 
@@ -77,7 +76,7 @@ async def get_cure(request: Request, clusters: str, rank: int) -> Response:
 
 @routes.wallet("/withdraw-bid")
 async def get_withdraw(request: Request, address: str, clusters: str) -> Response:
-    """The transaction that returns a bidder's outbid money."""
+    """The transaction that refunds a bidder's losing bids."""
     bidder = parse_address(address, "address")
     return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], bidder)
 

@@ -41,7 +41,7 @@ class AuctionTasks(TaskFinder):
         return tasks
 
     async def due(self) -> list[Task]:
-        """Return the due tasks, but skip closing auctions if a pause began after the search."""
+        """Return the due tasks, but close no auction if income was paused after the search."""
         tasks = await super().due()
         if tasks and not self._closes_any and await pause(self.platform):
             return [task for task in tasks if not task.purpose.startswith("close")]

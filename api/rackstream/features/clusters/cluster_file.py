@@ -79,9 +79,9 @@ _USUAL_USD6_PER_GPU = (100 * UNIT, 200_000 * UNIT)
 
 @dataclass(frozen=True)
 class ClusterFile:
-    """The data to register a cluster. `spec` has the contract's field names and types. `offering`
-    is None if the issuer hands out the shares itself. `pay_available_only` is None if the file
-    leaves it to the deployment."""
+    """A parsed cluster file, ready for registration. `spec` uses the contract's field names and
+    types. `offering` is None if the issuer distributes the shares itself. `pay_available_only` is
+    None if the deployment's default applies."""
 
     name: str
     symbol: str
@@ -120,7 +120,7 @@ class ClusterFile:
         yield from self.outlook().describe()
 
     def outlook(self) -> Outlook:
-        """Compute the outlook. Without an offering, shares are priced at the hardware's cost."""
+        """Forecast a share's return. Without an offering, the hardware's cost sets the price."""
         spec = cluster_spec([self.spec[name] for name in SPEC_FIELDS])
         if self.offering is None:
             price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares
@@ -131,7 +131,7 @@ class ClusterFile:
         return offered_outlook(spec, sale.price_usd6, sold, loans, self.forecast)
 
     def warnings(self) -> Iterator[str]:
-        """Values that the contracts accept, but that are probably mistakes."""
+        """Yield a warning for each value that is valid but probably a mistake."""
         if len(self.symbol) > MAX_WALLET_SYMBOL_CHARS:
             yield (
                 f"the symbol {self.symbol!r} has {len(self.symbol)} characters: MetaMask does not"
@@ -150,7 +150,7 @@ class ClusterFile:
 
 
 def spec_warnings(spec: Mapping[str, bytes | int]) -> Iterator[str]:
-    """The implausible values of a specification."""
+    """Yield a warning for each implausible value in a cluster's specification."""
     for name, term in SPEC_TERMS.items():
         yield from term.warnings(int(spec[name]))
     paid, target = int(spec["pricePaidUsd6"]), int(spec["reserveTargetUsd6"])
@@ -216,7 +216,7 @@ def parse(
 
 
 def parse_spec_key(key: str, value: object) -> bytes | int:
-    """The value of a key of `[spec]` in the contract's type. Raises InvalidInput."""
+    """Convert one value of the `[spec]` section to the contract's type. Raises InvalidInput."""
     return _spec_field({key: value}, FIELD_OF_KEY[key])
 
 
@@ -247,7 +247,6 @@ def _spec(
     problems: Problems,
     needs_gpus: bool,
 ) -> dict[str, bytes | int]:
-    """Parse `[spec]` and return its valid fields."""
     given = {"documentsRoot": to_hex(ZERO_DIGEST), **table}
     if root := problems.check(_documents_root, document.get("documents"), folder):
         given["documentsRoot"] = to_hex(root)

@@ -63,9 +63,9 @@ document_option: Final = click.option(
 )
 @click.option("--offering", is_flag=True, help="Add the terms to sell shares and take loans.")
 def write_template(gpu: str, count: int, offering: bool) -> None:
-    """Print a commented cluster's file to start from.
+    """Print a cluster file with comments, for you to fill in.
 
-    If gpus.json is in this folder, the file refers to it, and the number of GPUs comes from there.
+    If this folder has a gpus.json, the file refers to it and takes the number of GPUs from it.
     """
     from datetime import UTC, datetime
 
@@ -90,9 +90,9 @@ def write_template(gpu: str, count: int, offering: bool) -> None:
 @click.argument("path", metavar="FILE", type=InputFile())
 @set_option
 def check_file(path: Path, changes: tuple[str, ...]) -> None:
-    """Show all errors of a cluster's file, or its terms in words and what a share would earn.
+    """Check a cluster file, without a chain.
 
-    It needs no chain.
+    Shows all errors. If there are none, shows the terms in words and what a share would earn.
     """
     from rackstream.features.clusters import cluster_file
 
@@ -114,10 +114,10 @@ async def register(
     issuer: Address | None,
     reporter: str | None,
 ) -> None:
-    """Register a cluster with its share and open its funding.
+    """Register a cluster, deploy its share token and start its funding.
 
-    docs/cluster.md describes the file. Run the command again to continue a registration that was
-    interrupted, or whose last steps a Safe has executed.
+    docs/cluster.md describes the file. If the registration was interrupted, or a Safe has executed
+    some of its steps, run the command again to continue.
     """
     from rackstream.features.clusters import cluster_file, gpu_manifests, held_chips, plans
     from rackstream.features.clusters.reader.registry import find_registered
@@ -263,9 +263,9 @@ async def resume(run: Run, cluster_id: int) -> None:
 @cluster.sends("retire", signer="the cluster's issuer")
 @cluster_argument
 async def retire(run: Run, cluster_id: int) -> None:
-    """Retire a cluster for good and close its share's books.
+    """Retire a cluster permanently.
 
-    Afterwards shares cannot be transferred. Their holders can still claim income and proceeds.
+    Its shares can no longer be transferred. Holders can still claim income and proceeds.
     """
     from rackstream.features.clusters import plans
 
@@ -310,9 +310,9 @@ async def schedule_spec(
     reporter: str | None,
     log: Path | None = None,
 ) -> None:
-    """Schedule a change, such as another GPU in the place of a broken one.
+    """Schedule a change of a cluster's specification, such as replacing a broken GPU.
 
-    A change that cannot cost the holders anything needs a full hour's notice, any other seven days.
+    A change that may cost the holders money needs seven days' notice. Others need one full hour.
     """
     from rackstream.features.clusters import gpu_manifests, held_chips, plans, replacements
 
@@ -352,7 +352,7 @@ async def wanted_change(
     start: int | None,
     reporter: str | None,
 ) -> Change:
-    """The change that the options of `spec schedule` describe."""
+    """Build the specification change from the options of `spec schedule`."""
     from rackstream.features.clusters import gpu_manifests, spec_changes
 
     if manifest is None and (pairs or reporter):
@@ -377,7 +377,7 @@ async def wanted_change(
 @spec.sends("cancel", signer=ISSUER_OR_TRUSTEE)
 @cluster_argument
 async def cancel_spec(run: Run, cluster_id: int) -> None:
-    """Cancel the scheduled change."""
+    """Cancel the scheduled change of a cluster's specification."""
     from rackstream.features.clusters import plans, spec_changes
 
     change = await spec_changes.scheduled(run.platform, cluster_id)
@@ -390,7 +390,7 @@ async def cancel_spec(run: Run, cluster_id: int) -> None:
 @spec.sends("apply", signer="anybody")
 @cluster_argument
 async def apply_spec(run: Run, cluster_id: int) -> None:
-    """Book costs up to the newest specification, and apply its reserve terms."""
+    """Book the costs from before the newest specification, then apply its reserve terms."""
     from rackstream.features.clusters import plans
 
     sent = await run.send(await plans.apply_spec(run.platform, run.address, cluster_id))
@@ -434,7 +434,7 @@ async def add_related_party(
 @wallet_option
 @document_option
 async def end_related_party(run: Run, cluster_id: int, wallet: Address, document: bytes) -> None:
-    """End a customer's relation after the running hour."""
+    """Declare that a customer is no longer a related party, from the next hour on."""
     from rackstream.features.clusters import plans
 
     await run.send(

@@ -1,8 +1,8 @@
-"""The documents whose hashes are on chain, from a folder of the web server.
+"""Finds a cluster's documents in a local folder, and matches them with the hashes on chain.
 
-The chain has no address of a document, and the server fetches none. Whoever runs it puts a
-cluster's documents into the subfolder with the cluster's id. A prospectus can also be in the folder
-itself. Files that do not match the chain are neither listed nor served.
+The chain stores no URLs, so the web server's administrator puts the documents into a subfolder
+named after the cluster's id. A prospectus can also be in the top folder. Files that do not match
+the chain are neither listed nor served.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Document:
 
 
 class DocumentFolder:
-    """Finds documents in a folder. Without a folder, it finds nothing."""
+    """Looks up cluster documents by their hashes. Finds nothing if `folder` is None."""
 
     def __init__(self, folder: Path | None) -> None:
         self._folder = folder
@@ -68,7 +68,8 @@ class DocumentFolder:
     async def registered(
         self, cluster_id: int, root: bytes, prospectus: bytes | None
     ) -> list[Document]:
-        """List the cluster's files if their Merkle root, with or without prospectus, is `root`."""
+        """Return the cluster's files if they match the Merkle root on chain, else an empty list.
+        The root may include the prospectus or leave it out."""
         files = await self._files(cluster_id, str(cluster_id))
         for some in (files, [file for file in files if file.sha256 != prospectus]):
             if MerkleTree(hash_leaf(file.sha256) for file in some).root == root:

@@ -17,7 +17,7 @@ from rackstream.types import Address
 
 
 class CallKind(IntEnum):
-    """ICovenants.CallKind."""
+    """The kinds of call that a proposal can make. Mirrors ICovenants.CallKind."""
 
     OTHER = 0
     CHANGE_PAYEE = 1
@@ -35,7 +35,7 @@ class CallKind(IntEnum):
 
 
 class ProposalState(IntEnum):
-    """IGovernor.ProposalState. Proposals are never queued."""
+    """Mirrors the enum IGovernor.ProposalState. QUEUED never occurs here."""
 
     PENDING = 0
     ACTIVE = 1
@@ -48,7 +48,7 @@ class ProposalState(IntEnum):
 
 
 class Exclusion(IntEnum):
-    """IHolderGovernor.Exclusion: why an account has no vote."""
+    """The reason why an account cannot vote. Mirrors IHolderGovernor.Exclusion."""
 
     NONE = 0
     NEVER_ATTESTED = 1
@@ -60,7 +60,8 @@ class Exclusion(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Lot:
-    """IAuction.Lot. `facility` is the enforced loan; None for a sale by consent."""
+    """A running auction and its leading bid (IAuction.Lot). `facility` is the defaulted loan that
+    forced the auction, or None for a sale by consent."""
 
     bidder: Address
     ends_at: int
@@ -71,7 +72,7 @@ class Lot:
 
 
 class Covenants(Contract):
-    """contracts/finance/ICovenants.sol."""
+    """Client for the contract that checks a Vehicle's proposals (ICovenants.sol)."""
 
     ABI = "Covenants"
 
@@ -80,7 +81,7 @@ class Covenants(Contract):
         return CallKind(await self.read("kindOf", target, data, block=block))
 
     async def lender_agents(self, *, block: At = "latest") -> tuple[Address, ...] | None:
-        """The lenders' agents, who decide on costs; None before release 0.5.0."""
+        """Return the loans' agents, who approve cost changes. None before release 0.5.0."""
         try:
             return tuple(await self.read("lenderAgents", block=block))
         except ContractReverted:
@@ -88,18 +89,17 @@ class Covenants(Contract):
 
 
 class Auction(Contract):
-    """contracts/finance/IAuction.sol."""
+    """Client for the contract that auctions a cluster (IAuction.sol)."""
 
     ABI = "Auction"
 
     async def lot(self, *, block: At = "latest") -> Lot | None:
-        """The running auction; None if there is none."""
         lot = await self.read("lot", block=block)
         enforced = None if lot.facility == ZERO_ADDRESS else lot.facility
         return record_of(Lot, lot, facility=enforced) if lot.endsAt else None
 
     async def floor_usd6(self, *, block: At = "latest") -> int | None:
-        """The floor of the running auction, or of the next; None before release 0.5.0."""
+        """Return the minimum price of the running or next auction. None before release 0.5.0."""
         try:
             return int(await self.read("floorUsd6", block=block))
         except ContractReverted:
@@ -110,7 +110,7 @@ class Auction(Contract):
 
 
 class HolderGovernor(Contract):
-    """contracts/finance/IHolderGovernor.sol, and OpenZeppelin's IGovernor."""
+    """Client for the contract that counts the holders' votes (IHolderGovernor.sol)."""
 
     ABI = "HolderGovernor"
 
@@ -130,7 +130,7 @@ class HolderGovernor(Contract):
 
 @dataclass(frozen=True, slots=True)
 class Governance:
-    """The contracts of one Vehicle. `governor` is None until the sponsor has prepared it."""
+    """The voting and auction contracts of a Vehicle. `governor` is None until it is deployed."""
 
     covenants: Covenants
     auction: Auction
@@ -154,6 +154,6 @@ async def governance_of(vehicle: Contract, *, block: At = "latest") -> Governanc
 
 
 async def keeps_promises(vehicle: Contract) -> bool:
-    """Whether a Vehicle is of release 0.5.0 or later."""
+    """Whether the Vehicle enforces the ten promises, which came with contract release 0.5.0."""
     governance = await governance_of(vehicle)
     return governance is not None and await governance.covenants.lender_agents() is not None

@@ -24,7 +24,7 @@ _RETRY_SECONDS: Final = 1.0
 # The reporter answers the last page only after computing the root of up to a million GPUs.
 _TIMEOUT: Final = httpx.Timeout(30, read=120)
 
-# The reporter is starting, or has not read the block with the new cluster yet.
+# These statuses are retried: the reporter is starting, or has not seen the new cluster yet.
 _TEMPORARY: Final = frozenset({httpx.codes.NOT_FOUND, httpx.codes.SERVICE_UNAVAILABLE})
 
 
@@ -101,7 +101,7 @@ def is_submitted(url: str, cluster_id: int) -> bool:
 
 
 def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
-    """A cluster's manifest in an epoch, as a reporter has it. Raises PeerUnavailable."""
+    """Download a cluster's GPU manifest for an epoch from a reporter. Raises PeerUnavailable."""
     gpus: list[GpuRecord] = []
     page, pages = 0, 1
     with httpx.Client(verify=tls_context()) as client:
@@ -117,7 +117,7 @@ def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
 
 
 def read(path: Path, cluster_id: int) -> GpuSet:
-    """A cluster's manifest from a file. Raises InvalidInput, also if it is another cluster's."""
+    """Read a GPU manifest file. Raises InvalidInput if it is malformed or for another cluster."""
     gpus = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
     if gpus.cluster_id != cluster_id:
         raise Incoherent(
@@ -129,7 +129,7 @@ def read(path: Path, cluster_id: int) -> GpuSet:
 
 
 def write(path: Path, gpus: GpuSet) -> None:
-    """Replace a manifest's file, so that an interrupted command leaves the old or the new one."""
+    """Write a GPU manifest to a file atomically."""
     target = path.resolve()
     fresh = target.with_name(f"{target.name}.new")
     fresh.write_text(gpus.to_manifest() + "\n", encoding="utf-8")

@@ -46,7 +46,7 @@ KNOWN_NAMES: Final = tuple(model.name for model in _MODELS.values())
 
 
 def find_gpu_model(name: str) -> GpuModel | None:
-    """The model for a name as people or drivers write it, such as "NVIDIA H100 80GB HBM3"."""
+    """Find a GPU model by a free-form name, such as "NVIDIA H100 80GB HBM3". None if unknown."""
     words = set(re.split(r"[^A-Z0-9]+", name.upper().replace("RTX", " ")))
     return next((model for key, model in _MODELS.items() if words >= set(key.split())), None)
 

@@ -1,4 +1,4 @@
-"""Queries a reporter to check that no other cluster has a manifest's chips."""
+"""Asks a reporter whether the chips in a GPU manifest already belong to another cluster."""
 
 from __future__ import annotations
 

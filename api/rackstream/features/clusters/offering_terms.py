@@ -77,7 +77,7 @@ _LOAN_KEYS: Final = keys_of(MAX_RATE, SHORTEST_TERM) | {"rank", "maxPrincipal", 
 
 @dataclass(frozen=True)
 class SaleTerms:
-    """`OfferingTerms` of IOffering.sol. Whole shares, 10⁻⁶ dollars, Unix seconds."""
+    """An offering's price, size in whole shares, and dates (`OfferingTerms` in IOffering.sol)."""
 
     price_usd6: int
     soft_cap: int
@@ -130,7 +130,8 @@ class SaleTerms:
 
 @dataclass(frozen=True)
 class CharterTerms:
-    """`Charter` of IVehicle.sol. `locked_until` has days since 1970 by class of investor."""
+    """An offering's fixed limits on costs and holders (`Charter` in IVehicle.sol). `locked_until`
+    is the end of the lock-up for each investor class, in days since 1970."""
 
     operator: Address
     transfer_agent: Address
@@ -179,8 +180,8 @@ class CharterTerms:
 
 @dataclass(frozen=True)
 class LoanLimits:
-    """The upper limits of a loan's terms, which buyers of shares can rely on. A spare loan only
-    refinances the loan before it, so it adds no debt."""
+    """The upper limits of a loan's terms, which buyers of shares can rely on. A spare loan
+    (`is_spare`) can only refinance the loan ranked before it, so it adds no debt."""
 
     principal_usd6: int
     rate_bps: int
@@ -189,7 +190,8 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """Return the tightest limits that allow both equal principal parts and level payments."""
+        """Compute the tightest limits for a loan of `periods` instalments. They allow both equal
+        repayments of principal and level payments."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -207,9 +209,8 @@ class LoanLimits:
 
 @dataclass(frozen=True)
 class PriorClaims:
-    """Limits of the running cost and the loans, which are paid before the holders. The first of
-    `loans` is repaid first.
-    """
+    """Upper limits on what is paid before the holders: running cost and loans. `loans` is ordered
+    by seniority."""
 
     max_tariff: int
     max_contracted_rate: int
@@ -253,7 +254,7 @@ class OfferingPlan:
             )
 
     def warnings(self) -> Iterator[str]:
-        """Values that the contracts accept, but that are probably mistakes."""
+        """Yield a warning for each value that is valid but probably a mistake."""
         yield from ON_ORDER.warnings(self.sale.on_order_bps)
         yield from MAX_TARIFF.warnings(self.charter.max_tariff)
         yield from MAX_CONTRACTED_RATE.warnings(self.charter.max_contracted_rate)
@@ -302,7 +303,7 @@ def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
 
 
 def _require_time_to_test(sale: SaleTerms, charter: CharterTerms) -> None:
-    """Raise Incoherent if no test could end by `deliverBy`, however fast the hardware arrives."""
+    """Raise Incoherent if `deliverBy` leaves no time for the acceptance test."""
     earliest = sale.closes_at + ALLOTMENT_SECONDS + charter.test_epochs * EPOCH_SECONDS
     if sale.deliver_by < earliest:
         raise Incoherent(
@@ -388,7 +389,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """Read a cost term's cap, up to which the trustee can raise the term alone."""
+    """Read the cap on a running cost. It defaults to the registered cost, and cannot be lower."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 

@@ -1,6 +1,7 @@
-"""A cluster's outlook in three cases, with the wording that all pages and commands share.
+"""Forecasts a share's return if rents stay flat, or fall by 10 % or 20 % a year.
 
-This module covers clusters that are not built yet. `features/outlooks` covers all other clusters.
+This module has the wording for all outlooks, and builds those of clusters that do not exist yet.
+`features/outlooks` builds the others.
 """
 
 from __future__ import annotations
@@ -55,7 +56,8 @@ _case: Final = lru_cache(maxsize=256)(Case)
 
 @dataclass(frozen=True)
 class Forecast:
-    """The expected price of a GPU-hour, and the share of hours sold (at maximum power)."""
+    """The expected price of a GPU-hour, and the fraction of hours sold. Sold hours are assumed to
+    draw maximum power."""
 
     price_usd6: int = UNIT
     utilisation_bps: int = DEFAULT_UTILISATION_BPS
@@ -64,7 +66,7 @@ class Forecast:
 
     @property
     def document(self) -> bytes:
-        """The text that is published with an offering's terms; empty unless it is stated."""
+        """The forecast as TOML, to publish with an offering. Empty unless the issuer stated it."""
         text = (
             "# The issuer's forecast\n[forecast]\n"
             f'price = "{PER_GPU_HOUR.show(self.price_usd6)}"\n'
@@ -94,8 +96,9 @@ class Basis(StrEnum):
 
 @dataclass(frozen=True)
 class Outlook:
-    """A cluster's expected return. `outside_usd6` is the rent that the operator reports from
-    outside. `notes` name the sources of the figures, and `warning` says why they are unreliable."""
+    """A cluster's expected return, and the assumptions behind it. `outside_usd6` is the rent earned
+    outside the platform. `notes` name the figures' sources, and `warning` says why they are
+    unreliable."""
 
     deal: Deal
     assumed: Assumptions
@@ -107,7 +110,7 @@ class Outlook:
 
     @property
     def missing(self) -> str | None:
-        """Explain why the outlook could not be computed."""
+        """The reason why there is no outlook, or None if there is one."""
         if self.deal.hours <= 0:
             return (
                 "There is no outlook: the hardware is retired, past its life, or was never bought."
@@ -182,7 +185,7 @@ def name_of(case: Case) -> str:
 
 
 def return_of(case: Case) -> str:
-    """The return, rounded to the nearest tenth of a per cent."""
+    """Format a case's yearly return, rounded to the nearest tenth of a per cent."""
     return yearly(case.return_bps + 5)
 
 
@@ -198,7 +201,7 @@ def _read(term: Term, text: str) -> int:
 
 
 def new_deal(spec: ClusterSpec, shares: int, debts: Iterable[Debt] = ()) -> Deal:
-    """Build the Deal of a cluster at the start of its life. `shares` is in 10⁻⁶ share."""
+    """Build the financial model of a new cluster. `shares` is in millionths of a share."""
     terms = CostTerms(
         Epoch(0),
         spec.gpu_count,

@@ -41,12 +41,11 @@ async def register(
     *,
     opens_funding: bool = True,
 ) -> Plan:
-    """The next stage of a registration, as the chain shows it.
+    """Plan the first of these registration stages that is not done yet.
 
-    1. Register the cluster, unless one has the same specification, issuer and number of shares.
-    2. Deploy its share, unless the deployment record has it.
-    3. Verify the record and register the share. Choose the cost rule and open the funding, unless
-       an offering's terms must be fixed first.
+    First, register the cluster. Second, deploy its share token. Third, verify the deployment record
+    and register the token. If `opens_funding`, the third stage also chooses how the operator is
+    paid and opens the funding. An offering must fix its terms before that.
     """
     registry = platform.registry
     known = await find_registered(platform, cluster, issuer)
@@ -94,7 +93,7 @@ async def register(
 async def _opening(
     platform: Platform, cluster_id: int, cluster: ClusterFile
 ) -> tuple[list[Step], list[str]]:
-    """Return the steps that choose the cost rule and open the funding, and the terms to show."""
+    """Plan to open a cluster's funding. Returns the steps, and the terms to show the signer."""
     waterfall = platform.waterfall
     text = f"Open the funding of cluster {cluster_id}."
     opening = platform.registry.step("openFunding", cluster_id, text=text)
@@ -129,8 +128,7 @@ def describe_cost_rule(is_available_only: bool) -> str:
 
 
 async def require_registrable(platform: Platform, sender: Address, cluster: ClusterFile) -> None:
-    """Raise Incoherent or ContractReverted unless `sender` could register a new cluster from this
-    file."""
+    """Simulate registering the cluster as `sender`. Raises Incoherent or ContractReverted."""
     _require_manifest_for(cluster, await platform.registry.cluster_count() + 1)
     await simulate(platform, [_registration(platform, cluster, sender)], sender)
 
@@ -153,7 +151,7 @@ def _require_manifest_for(cluster: ClusterFile, cluster_id: int) -> None:
 async def appoint(
     platform: Platform, sender: Address, cluster_id: int, power: int, who: Address
 ) -> Plan:
-    """Give an account one of the powers in `roles` over a cluster."""
+    """Plan to appoint `who` to an office of a cluster. `power` is a constant from `roles`."""
     vehicle = await find_vehicle(platform, cluster_id)
     role = roles.over(power, cluster_id)
     if await platform.authority.has_role(role, who):
@@ -171,7 +169,7 @@ async def appoint(
 async def go_live(
     platform: Platform, sender: Address, cluster_id: int, certificate: bytes | None = None
 ) -> Plan:
-    """Take a cluster live. An offered cluster needs the trustee's `certificate`."""
+    """Plan to take a cluster live. An offered cluster needs the trustee's `certificate`."""
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is not None and certificate is None:
         raise CertificateMismatch(
@@ -216,7 +214,7 @@ async def resume(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 async def retire(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Retire a cluster, then close its share's books."""
+    """Plan to retire a cluster, and then to close the books of its share token."""
     retiring = None
     if (await platform.cluster(cluster_id)).status is not ClusterStatus.RETIRED:
         if await find_vehicle(platform, cluster_id) is not None:
@@ -245,7 +243,7 @@ def _needs_consent(cluster_id: int, verb: str) -> Conflict:
 
 
 async def schedule_spec(platform: Platform, sender: Address, change: Change) -> Plan:
-    """Schedule a change from `spec_changes.prepare`."""
+    """Plan to schedule a specification change that `spec_changes.prepare` has built."""
     if change.is_scheduled or not change.fields:
         return Plan()
     text, arguments = "Schedule this change.", (change.from_epoch, change.after)
@@ -257,10 +255,10 @@ async def schedule_spec(platform: Platform, sender: Address, change: Change) -> 
 
 
 async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Cancel the scheduled change. Raises NotFound if there is none.
+    """Plan to cancel the scheduled specification change. Raises NotFound if there is none.
 
-    A Waterfall of release 0.1.0 can apply the specification of a cluster's first hour early. If it
-    has already applied the cancelled change, the plan also applies the remaining specification.
+    A Waterfall of release 0.1.0 may have applied the change early, in a cluster's first hour. The
+    plan then also restores the previous specification.
     """
     change = await spec_changes.scheduled(platform, cluster_id)
     if change is None:
@@ -280,7 +278,7 @@ async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> P
 
 
 async def apply_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Book costs up to the newest specification, and apply its reserve terms."""
+    """Plan to book the costs from before the newest specification, and then to apply it."""
     await platform.cluster(cluster_id)
     return Plan.of(apply_spec_step(platform, cluster_id))
 
@@ -298,7 +296,7 @@ async def add_related_party(
     since: int | None,
     document: bytes,
 ) -> Plan:
-    """Declare a customer related from the hour of the Unix second `since` on; by default, now."""
+    """Plan to declare a customer a related party. `since` is a Unix time, by default now."""
     await platform.cluster(cluster_id)
     epoch = epoch_at(await platform.now() if since is None else since)
     text = f"Declare {wallet} related to cluster {cluster_id} from {utc(epoch_start(epoch))} on."

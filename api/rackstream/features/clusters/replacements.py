@@ -14,7 +14,7 @@ from rackstream.errors import Malformed
 
 
 def read(path: Path) -> list[tuple[str, str]]:
-    """The pairs in a text or CSV file, without comments and a heading. Raises InvalidInput."""
+    """Read (old, new) UUID pairs from a text or CSV file. Raises InvalidInput."""
     pairs = []
     for number, line in enumerate(read_text(path, MAX_BYTES).splitlines(), 1):
         if line.lstrip().startswith("#"):
@@ -34,7 +34,7 @@ def read(path: Path) -> list[tuple[str, str]]:
 
 
 def outstanding(pairs: Sequence[tuple[str, str]], gpus: GpuSet) -> list[tuple[str, str]]:
-    """The replacements that the manifest does not have yet.
+    """Return the GPU replacements that the manifest does not reflect yet.
 
     A GPU can be replaced several times, and a repaired one can return in another place. So the
     longest prefix of the list that agrees with the manifest counts as done. A later pair is done if

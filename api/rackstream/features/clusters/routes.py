@@ -48,8 +48,9 @@ async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> Response:
 async def get_cluster_events(
     request: Request, cluster_id: ClusterIdPath, last_event_id: LastEventId = ""
 ) -> Response:
-    """Server-sent events. The data of each is the answer of `/v1/clusters/{id}`: the first at once,
-    then after each final block that changes more than amounts that grow at the known rates."""
+    """Streams server-sent events, each with the same data as `/v1/clusters/{id}`. The first comes
+    at once. Another follows each final block that changes the cluster. Amounts that only grow at
+    their known rates cause no event."""
 
     async def read(reading: BlockReader) -> FollowedState:
         cluster = await reading.cluster(cluster_id)

@@ -15,11 +15,11 @@ from rackstream.service.web.cluster_models import Meters, Specification
 from rackstream.types import BPS
 
 _USD18: int = 10**12
-"""10⁻¹⁸ dollars in 10⁻⁶ dollars."""
+"""The factor that converts 10⁻⁶ dollars to 10⁻¹⁸ dollars."""
 
 
 class IncomeRate(Model):
-    """Income from `from` on, until the next entry's."""
+    """A rate of income. It applies from the time `from` until the next rate in the list starts."""
 
     from_: int = Field(alias="from", description="Unix seconds.")
     usd18_per_second: BigInteger = Field(description="In 10⁻¹⁸ dollars, rounded down.")
@@ -82,7 +82,7 @@ class ClusterAnswer(ListedCluster):
 def clusters_answer(
     block: Block, count: int, after: int, found: Sequence[ClusterReading]
 ) -> ListedClusters:
-    """A page of clusters, of which there are `count`."""
+    """Build one page of the cluster list. `count` is the number of all clusters."""
     last = found[-1].id if found else after
     return ListedClusters(
         block=answer_block(block),

@@ -54,8 +54,8 @@ class Change:
         return [field for field in SPEC_FIELDS if self.after[field] != self.before[field]]
 
     def is_routine(self, ceilings: Mapping[str, int]) -> bool:
-        """Whether a Vehicle lets the trustee make this change alone, once the cluster is live.
-        `ceilings` has the charter's upper limits for GPU count, tariff and rate, by field."""
+        """Whether the trustee of a live offered cluster may make this change alone. `ceilings` has
+        the charter's upper limits for GPU count, tariff and rate, by field."""
         for field in set(self.fields) - {"gpuSetRoot", "documentsRoot"}:
             if field not in ceilings:
                 return False
@@ -86,7 +86,7 @@ def key_of(field: str) -> str:
 
 
 def shown(field: str, spec: Spec) -> str:
-    """A field's value as in a cluster's file."""
+    """Format a specification field the way it is written in a cluster file."""
     value = spec[field]
     if isinstance(value, bytes):
         return text_of(value) if field in TEXT_FIELDS else to_hex(value)
@@ -94,7 +94,7 @@ def shown(field: str, spec: Spec) -> str:
 
 
 def parse_changes(changes: Sequence[str]) -> Spec:
-    """Fields from `FIELD=VALUE`. Raises Malformed."""
+    """Parse `FIELD=VALUE` arguments into specification fields. Raises Malformed."""
     parsed = {}
     for change in changes:
         key, equals, value = change.partition("=")
@@ -106,7 +106,7 @@ def parse_changes(changes: Sequence[str]) -> Spec:
 
 
 async def scheduled(platform: Platform, cluster_id: int, block: At = NEXT_BLOCK) -> Change | None:
-    """The scheduled change of a cluster. Raises UnknownCluster."""
+    """Read a cluster's scheduled specification change, if any. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     spec, from_epoch = await platform.registry.read("scheduledSpec", cluster_id, block=block)
     if not from_epoch:
@@ -125,9 +125,9 @@ async def prepare(
     *,
     may_be_present: bool = False,
 ) -> Change:
-    """Build the change that sets `fields` and GPUs from the first hour that the contract allows.
+    """Build a specification change that starts in the first hour that the contract allows.
 
-    `not_before` is a Unix second. `replaced` has pairs of old and new UUIDs; finished replacements
+    `not_before` is a Unix time. `replaced` has pairs of old and new UUIDs; finished replacements
     are skipped. Raises Conflict if a different change is scheduled. Raises Incoherent if nothing
     changes (unless `may_be_present`), or if GPUs are to be replaced in an unregistered manifest.
     """
@@ -173,7 +173,7 @@ async def prepare(
 def _replace(
     gpus: GpuSet, pairs: Sequence[tuple[str, str]], from_epoch: Epoch, registered: bytes
 ) -> GpuSet:
-    """The manifest in which new GPUs replace broken ones from `from_epoch` on."""
+    """Return a copy of the manifest in which each old GPU is replaced from `from_epoch` on."""
     records = {gpu.uuid: gpu for gpu in gpus}
     if gpus.root != registered:
         raise Incoherent(

@@ -12,7 +12,7 @@ _COMMENT_COLUMN = 38
 
 
 def line(key: str, value: object, comment: str = "") -> str:
-    """A line of TOML for a text, a number, a flag or a list of these."""
+    """Format a TOML assignment, with an optional comment beside it."""
     text = f"{key} = {json.dumps(value, ensure_ascii=False)}"
     return f"{text:{_COMMENT_COLUMN - 1}} # {comment}" if comment else text
 
@@ -20,8 +20,8 @@ def line(key: str, value: object, comment: str = "") -> str:
 def cluster_lines(
     model: GpuModel, count: int, *, name: str, manifest: str | None, section: str = ""
 ) -> list[str]:
-    """The share, its specification and a forecast. `section` is the table that holds them, if they
-    are part of a larger file. Without `manifest`, the file states the number of GPUs."""
+    """Generate the TOML lines for a cluster's share, specification and forecast. `section` nests
+    them in a table of a larger file. Without a `manifest`, they state the number of GPUs."""
     prefix, dollars = f"{section}." if section else "", model.dollars * count
     rent_usd6 = model.rent_cents * 10_000
     return [
@@ -55,7 +55,7 @@ def cluster_lines(
 
 
 def offering_lines(model: GpuModel, count: int, today: date) -> list[str]:
-    """The sections for shares that are sold before the hardware is bought."""
+    """Generate the `[offering]` and `[[loans]]` sections of a cluster file, with defaults."""
     shares = max(model.dollars * count // 100, 1)
     loan = shares // 3
     return [

@@ -1,7 +1,7 @@
-"""The numbers of a cluster's file, in people's units: `tariff = "$0.0929/kWh"`.
+"""Parses the numbers in a cluster file, which have everyday units: `tariff = "$0.0929/kWh"`.
 
-Each also has an older key, the contract's field, with an integer in the contract's unit:
-`tariffUsd6PerKwh = 92900`. A file may use either one.
+A file may instead use the contract's field name with an integer in the contract's unit:
+`tariffUsd6PerKwh = 92900`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Unit:
     example: int
 
     def parse(self, value: object, key: str) -> int:
-        """The value in the contract's unit, never rounded. Raises Malformed."""
+        """Convert a value to the contract's unit. Raises Malformed if that would need rounding."""
         match = _NUMBER_AND_UNIT.fullmatch(str(value).strip())
         assert match is not None
         number, spelling = match[1].strip(), "".join(match[2].lower().split())
@@ -86,8 +86,8 @@ HOURS: Final = Unit(
 
 @dataclass(frozen=True)
 class Term:
-    """One number of the file. `field` is its older key. The contract refuses values outside
-    `limits`; a value outside `usual` is probably a mistake, unless it is 0."""
+    """A numeric setting of a cluster file, named `key` there and `field` in the contract. The
+    contract refuses values outside `limits`. A non-zero value outside `usual` gets a warning."""
 
     key: str
     field: str
@@ -101,7 +101,7 @@ class Term:
         default: int | None = None,
         limits: tuple[int, int] | None = None,
     ) -> int:
-        """The value under either key, in the contract's unit. Raises InvalidInput."""
+        """Read this setting from a TOML table, in the contract's unit. Raises InvalidInput."""
         minimum, maximum = limits or self.limits
         if self.key in table:
             if self.field != self.key and self.field in table:
@@ -179,7 +179,7 @@ SHORTEST_TERM: Final = Term("shortestTerm", "shortestTerm", PERIODS, (1, 120))
 
 
 def keys_of(*terms: Term) -> frozenset[str]:
-    """The current and the older key of each term."""
+    """Return both names that a file can use for each term: its key and its contract field."""
     return frozenset(key for term in terms for key in (term.key, term.field))
 
 

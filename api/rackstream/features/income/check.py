@@ -1,4 +1,4 @@
-"""The check of a cluster's income, in words and as JSON."""
+"""Describes whether a cluster's income matches its GPUs' work, as text and as JSON."""
 
 from __future__ import annotations
 

@@ -152,11 +152,11 @@ async def import_statement(
     other_account: bool,
     layout: Layout,
 ) -> None:
-    """Pay a cluster what it earned elsewhere, each line of a statement once.
+    """Pay a cluster the income that it earned elsewhere, as listed in a statement.
 
     FILE is an export of Stripe, PayPal, Xero or QuickBooks, the output of `vastai show earnings
-    --raw`, or any table with date, amount and reference. Lines that any account has paid are left
-    out.
+    --raw`, or any table with date, amount and reference. Lines that any account has already paid
+    are skipped.
     """
     from rackstream.errors import Conflict
     from rackstream.features.income.plans.imports import plan_import, require_importer
@@ -190,7 +190,7 @@ async def import_statement(
 
 
 def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
-    """Print how the file was read, and how the payment follows from its amounts."""
+    """Print how the statement was read, and which amounts are skipped, already paid or due."""
     from rackstream.formatting import counted, price
 
     notes = list(summary)
@@ -241,7 +241,7 @@ async def distribute(run: Run, cluster_id: int) -> None:
 @cluster_argument
 @click.option("--payee", type=Wallet(), help="Who receives the money. Default: the operator.")
 async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> None:
-    """Pay the operator a cluster's operating cost, as far as it is final and covered."""
+    """Withdraw a cluster's running cost for final hours, as far as income has covered it."""
     from rackstream.features.income.plans.waterfall import plan_cost_withdrawal
     from rackstream.formatting import price
 
@@ -293,7 +293,7 @@ async def draw_reserve(
 ) -> None:
     """Pay for hardware from a cluster's replacement reserve.
 
-    The same amount is paid to a payee once for each reference.
+    Repeating the command with the same amount, payee and reference sends nothing.
     """
     from rackstream.features.income.plans.waterfall import plan_reserve_draw
     from rackstream.formatting import price

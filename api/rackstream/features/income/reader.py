@@ -30,14 +30,14 @@ from rackstream.formatting import CENT, SECONDS_A_DAY
 from rackstream.types import Address, Epoch
 
 FROZEN_WHOLE: Final = 2**64 - 1
-"""`AccountState.frozen` of an account that cannot claim."""
+"""The value of `AccountState.frozen` when a whole account is frozen, including its income."""
 
 _COST_SCALE: Final = 36 * 10**9
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """Return a reader of the newest block, final or not, so a command sees the last one's
-    effect."""
+    """Return a reader of the newest block, even if not final. A command thus sees the effect of the
+    previous command."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 
@@ -59,7 +59,7 @@ async def daily_cost(platform: Platform, cluster_id: int) -> int:
 async def final_hours(
     platform: Platform, cluster_id: int, count: int
 ) -> dict[Epoch, ClusterFigures]:
-    """The figures of a cluster's last `count` final hours, newest first."""
+    """Read the figures of a cluster's last `count` final hours, newest first."""
     events = platform.oracle.newest_first(
         ["FiguresFinal"], from_block=platform.block_of("MetricsOracle"), first_indexed=cluster_id
     )
@@ -81,7 +81,7 @@ def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
 
 
 def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
-    """The sum of amounts that start at the same second."""
+    """Add up growing amounts. All must start at the same second."""
     seconds = sorted({rate.since for amount in amounts for rate in amount.rates})
     rates = (
         Rate(at, sum((amount.rate_at(at) for amount in amounts), Fraction())) for at in seconds
@@ -90,7 +90,7 @@ def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
 
 
 def claimable(share: ShareReading, account: AccountState, now: int) -> GrowingAmount:
-    """The amount that a claim would pay, without income that the account has assigned to others."""
+    """Compute an account's claimable income, excluding what it has assigned to others."""
     part = Fraction(account.balance - account.assigned, share.supply or 1)
     rates = (Rate(since, usd6 * part) for since, usd6 in stream_rates(share, now))
     return GrowingAmount(account.earned // EARNED_SCALE, tuple(rates))

@@ -49,7 +49,7 @@ routes: Final = Routes(Path(__file__).parent, "portfolios")
 
 @routes.wallet("/payee")
 async def get_payee(request: Request, address: str, clusters: str, payee: str) -> Response:
-    """The transaction that changes where an account's claims in a cluster are paid to."""
+    """The transaction that sets the address to which an account's claims in a cluster are paid."""
     platform = site_of(request).platform
     owner, to = parse_address(address, "address"), parse_address(payee.strip(), "payee")
     return await next_step(
@@ -86,7 +86,7 @@ async def payments_page(request: Request, address: str, before: str | None = Non
     tag="clusters",
 )
 async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Returns the totals since the start, in the order in which the levels are paid."""
+    """Returns the total income assigned so far to operator, loans, reserve and holders."""
     reading = await site_of(request).get(ChainReader).latest()
     cluster, tranches = await reading.waterfall(cluster_id)
     return answer(request, waterfall_answer(reading.block, cluster, tranches))
@@ -94,7 +94,7 @@ async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response
 
 @routes.api("/v1/portfolio/{address}", PortfolioAnswer, "Get an address's portfolio", 400)
 async def get_portfolio(request: Request, address: AddressPath) -> Response:
-    """For an address without shares, the list of holdings is empty."""
+    """Returns an address's shares and income in each cluster. The list may be empty."""
     owner = parse_address(address, "address")
     reading = await site_of(request).get(ChainReader).latest()
     page = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
@@ -105,9 +105,9 @@ async def get_portfolio(request: Request, address: AddressPath) -> Response:
 async def get_portfolio_events(
     request: Request, address: AddressPath, last_event_id: LastEventId = ""
 ) -> Response:
-    """Server-sent events. The data of each is the answer of `/v1/portfolio/{address}`: the first at
-    once, then after each final block that changes more than amounts that grow at the known rates:
-    new income, a claim, a transfer, a pledge, an order."""
+    """Streams server-sent events, each with the same data as `/v1/portfolio/{address}`. The first
+    comes at once. Another follows each final block with new income, a claim, a transfer, a pledge
+    or a legal order. Amounts that only grow at their known rates cause no event."""
     owner = parse_address(address, "address")
 
     async def read(reading: BlockReader) -> FollowedState:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class OperatorLevel(Model):
-    """Energy and other running costs."""
+    """The operator's part of the income, which pays for energy and other running costs."""
 
     assigned_usd6: BigInteger = Field(description="Total set aside for the operator so far.")
     earned_usd6: BigInteger = Field(description="The assigned cost of final hours.")
@@ -42,7 +42,7 @@ class OperatorLevel(Model):
 
 
 class TrancheLevel(Model):
-    """A loan to the cluster."""
+    """The part of the income that goes to one loan."""
 
     tranche: Account
     assigned_usd6: BigInteger
@@ -50,7 +50,7 @@ class TrancheLevel(Model):
 
 
 class ReserveLevel(Model):
-    """Savings to replace GPUs."""
+    """The part of the income that is saved to replace GPUs."""
 
     assigned_usd6: BigInteger
     drawn_usd6: BigInteger
@@ -205,7 +205,7 @@ def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
 def payments_answer(
     block: BlockHeader, owner: Address, found: Sequence[IncomePayment], limit: int
 ) -> PaymentsAnswer:
-    """A page of at most `limit` payments. An extra entry in `found` signals a next page."""
+    """Build a page of at most `limit` payments. An extra entry in `found` signals a next page."""
     shown = found[:limit]
     return PaymentsAnswer(
         block=answer_block(block),

@@ -1,4 +1,4 @@
-"""Reads a cluster's payers, its GPUs' measured work, and its officers."""
+"""Reads who paid a cluster, how much its GPUs worked, and who holds its offices."""
 
 from __future__ import annotations
 
@@ -53,8 +53,8 @@ class Payers:
 
 
 class PayerReader:
-    """Reads and caches a cluster's payments. A result may be up to `max_age_seconds` old, and
-    includes the block at which it was read. `finds_payers` is passed to `RevenueAuditor`."""
+    """Reads and caches the payments that clusters have received. A result may be up to
+    `max_age_seconds` old. `finds_payers` is passed to `RevenueAuditor`."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
@@ -117,7 +117,8 @@ class PayerReader:
 
 
 class _History:
-    """One cluster's events. Hours and payments are dropped after HISTORY_DAYS."""
+    """A cache of one cluster's payments, measured hours, roles and related parties. Hours and
+    payments are dropped after HISTORY_DAYS."""
 
     def __init__(self, platform: Platform, cluster_id: ClusterId) -> None:
         self._client = platform.client

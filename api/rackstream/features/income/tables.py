@@ -27,7 +27,8 @@ BILLING_UNKNOWN: Final = (
 def clusters_table(
     rows: Sequence[tuple[ClusterPage, Sequence[str], tuple[str, str]]], now: int
 ) -> Table:
-    """Tabulate clusters, each with the marks of its notices, its price and its return."""
+    """Build the table of clusters. Each of `rows` has a cluster, its warning labels, and its
+    formatted price and yearly return."""
     table = table_of("Clusters", "id", "share", "GPUs", "status")
     numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "return\na year")
     for page, marks, prices in rows:
@@ -218,7 +219,7 @@ def _income(usd6: int) -> str:
 
 
 def _shares_held(row: HoldingRow) -> str:
-    """The number of shares, and below it how many are encumbered or frozen."""
+    """Format the number of shares held, with extra lines for pledged and frozen shares."""
     account = row.account
     lines = [shares(account.balance)]
     if account.encumbered:

@@ -11,12 +11,12 @@ from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import ClusterId
 
 LOOKBACK: Final = Span(100_000, 1)
-"""The blocks searched at start-up for a cluster's last distribution: more than a day."""
+"""How far back the keeper searches for a cluster's last distribution: more than a day."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Distribution:
-    """A cluster's last known distribution: the total split by then, and its Unix second."""
+    """A cluster's last known distribution: the total distributed up to then, and its Unix time."""
 
     split_usd6: int
     at: int
@@ -67,7 +67,7 @@ class DistributionTasks(TaskFinder):
         return Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)
 
     async def _find_last_time(self, cluster_id: ClusterId) -> int:
-        """Return the time of a cluster's last distribution, or else the start of LOOKBACK."""
+        """Find when a cluster's income was last distributed, searching back as far as LOOKBACK."""
         client = self.platform.client
         newest = await client.block()
         first = max(newest.number - await client.blocks_in(LOOKBACK), 0)

@@ -1,5 +1,6 @@
-"""Checks the GPUs that an operator names for a lease. The contract accepts any, and the reporters
-would count a wrong one as missing.
+"""Validates the GPUs that an operator assigns to a lease.
+
+The contract accepts any GPU id, but the reporters would count a wrong one as downtime.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ from rackstream.types import Epoch, GpuId
 async def checked_gpus(
     platform: Platform, lease_id: int, uuids: Sequence[str], manifest: Callable[[int, int], GpuSet]
 ) -> set[GpuId]:
-    """The ids of GPUs that can serve a lease from the next hour on. `manifest` returns a cluster's
-    GPUs in an epoch.
+    """Check that these GPUs can serve a lease from the next hour on, and return their ids.
 
-    Raises Oversized, Duplicated, UnknownGpu, or LeaseRefused if a GPU is out of service or taken.
+    `manifest` returns a cluster's GPUs in an epoch. Raises Oversized, Duplicated, UnknownGpu, or
+    LeaseRefused if a GPU is out of service or serves another lease.
     """
     book = await read_book(platform)
     lease = book.lease(lease_id)
@@ -40,7 +41,7 @@ async def checked_gpus(
         raise Oversized(f"GPUs for lease {lease.lease_id}", len(uuids), lease.gpus)
     taken = _taken(lease, from_epoch, book.leases_in(lease.cluster_id))
     found: set[GpuId] = set()
-    # In an attested cluster, a GPU can be named without its PDI.
+    # In an attested cluster, a GPU can be named by its UUID alone, without its chip id (PDI).
     by_uuid = {split_name(gpu.uuid).base: gpu for gpu in registered}
     for uuid in uuids:
         gpu = registered.get(gpu_id_of(uuid)) or by_uuid.get(uuid)
@@ -60,7 +61,7 @@ async def checked_gpus(
 
 
 def _taken(lease: GpuLease, from_epoch: Epoch, others: Iterable[GpuLease]) -> dict[GpuId, GpuLease]:
-    """The GPUs that other leases use in any of this lease's hours from `from_epoch` on."""
+    """Map each GPU that another lease uses during this lease's remaining hours to that lease."""
     taken: dict[GpuId, GpuLease] = {}
     for other in others:
         # A placement starts by the next hour or by its lease's start, so checking one hour is

@@ -158,7 +158,7 @@ async def offer(
 @lease.sends("cancel", signer="the offer's maker")
 @_offer_argument
 async def cancel(run: Run, offer_id: str) -> None:
-    """Withdraw the rest of an offer. Its leases go on."""
+    """Cancel the unrented part of an offer. Existing leases continue."""
     from rackstream.features.leases import plans
     from rackstream.features.leases.reader.book import read_book
 
@@ -185,7 +185,7 @@ async def rent(
     ssh_key: Path | None,
     again: bool,
 ) -> None:
-    """Rent GPUs and pay in advance. The rent waits in the contract."""
+    """Rent GPUs and pay in advance. The contract holds the rent until the hours are settled."""
     from dataclasses import replace
 
     from rackstream.config_files import sha256_of
@@ -216,7 +216,7 @@ async def rent(
 @_key_option
 @click.option("--revoke", is_flag=True, help="Admit no key.")
 async def set_key(run: Run, lease_id: int, ssh_key: Path | None, revoke: bool) -> None:
-    """Publish the SSH key that may log in, or revoke it."""
+    """Publish the SSH key that may log in to a lease's GPUs, or revoke it."""
     from rackstream.features.leases import files, plans
 
     if (ssh_key is not None) == revoke:
@@ -242,7 +242,7 @@ async def assign(
     reporter: tuple[str, ...],
     always_asks: bool = True,
 ) -> None:
-    """Name the GPUs that serve a lease from the next hour on."""
+    """Assign GPUs to a lease, from the next hour on."""
     from rackstream.features.clusters import gpu_manifests
     from rackstream.features.leases import assignment, plans
 
@@ -277,7 +277,7 @@ async def transfer(run: Run, lease_id: int, to: Address) -> None:
 @click.option("--reporter", multiple=True, metavar="URL", help="A reporter; repeat it for each.")
 @click.option("--overdue", is_flag=True, help="Count hours older than 14 days as delivered.")
 async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bool) -> None:
-    """Refund missing GPU time and pay the rest to the cluster, as keepers do daily."""
+    """Refund a lease's missing GPU time, and pay the rest to the cluster. Keepers do so daily."""
     from rackstream.errors import ContractReverted, NoStatement
     from rackstream.features.leases import descriptions, plans, schemas
     from rackstream.features.leases.contract import Leases

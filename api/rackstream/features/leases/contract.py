@@ -11,7 +11,7 @@ from rackstream.types import Address, ClusterId, Epoch
 
 
 class LeaseOffer(NamedTuple):
-    """ILeases.LeaseOffer. `taker` is the zero address if anybody may rent."""
+    """An offer to rent out GPUs (ILeases.LeaseOffer). A zero `taker` means anybody may rent."""
 
     maker: Address
     taker: Address
@@ -28,7 +28,7 @@ class LeaseOffer(NamedTuple):
 
 
 class Leases(Contract):
-    """contracts/market/interfaces/ILeases.sol."""
+    """Client for the contract that rents out GPUs and holds the rent (ILeases.sol)."""
 
     ABI = "Leases"
 

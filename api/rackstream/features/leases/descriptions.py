@@ -1,4 +1,4 @@
-"""Offers and leases as lines for the terminal."""
+"""Formats lease offers and leases as lines of text for the terminal."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def terms_lines(offer: LeaseOffer) -> Iterator[str]:
 
 
 def describe_cost(lease: GpuLease, now: Epoch) -> str:
-    """Describe a lease for a portfolio."""
+    """Describe in one sentence how much of a lease's rent is paid, refunded and in escrow."""
     return (
         f"Lease {lease.lease_id} of {counted(lease.gpus, 'GPU')} in cluster {lease.cluster_id},"
         f" {lease.phase_in(now)}: {price(lease.paid_usd6)} paid, {price(lease.refunded_usd6)}"

@@ -1,4 +1,4 @@
-"""Refusals of planners, and sentences for the errors of the Leases contract."""
+"""User-facing sentences about leases, including those for the Leases contract's errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plans of operators and lessees. They raise DeploymentMissing if there is no Leases contract."""
+"""Plans lease transactions. Raises DeploymentMissing if the platform has no Leases contract."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def plan_offer(
     terms_hash: bytes | None = None,
     expires_at: int | None = None,
 ) -> Plan:
-    """Offer GPUs. By default they are available from the next hour, and can be rented for a day."""
+    """Plan to offer GPUs for rent. By default the offer starts next hour and expires in a day."""
     book, now = await read_book(platform), await platform.now()
     await platform.cluster(cluster_id)
     if not 0 < price_usd6 <= UINT32_MAX:
@@ -108,7 +108,7 @@ async def plan_rental(
     starts_at: int | None = None,
     terms_hash: bytes | None = None,
 ) -> Plan:
-    """Rent GPUs and pay in advance. `terms_hash` is the hash of the lessee's copy of the terms."""
+    """Plan to rent GPUs and pay in advance. If given, `terms_hash` must match the offer's."""
     book, now = await read_book(platform), await platform.now()
     posted = book.offer(offer_id)
     offer, contract = posted.offer, platform.get(Leases)
@@ -136,7 +136,7 @@ async def plan_rental(
 
 
 async def hold_reason(platform: Platform, offer: LeaseOffer, now: int) -> str | None:
-    """The state of the offer's cluster that prevents new leases, if there is one."""
+    """Return the reason why the offer cannot be rented now, or None if it can."""
     cluster_id = offer.cluster_id
     status = (await platform.registry.cluster(cluster_id)).status
     if status is not ClusterStatus.LIVE:
@@ -151,7 +151,7 @@ async def hold_reason(platform: Platform, offer: LeaseOffer, now: int) -> str | 
 
 
 async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshKey | None) -> Plan:
-    """Publish the holder's SSH key. None revokes it."""
+    """Plan to publish the SSH key of a lease's holder, or to revoke it if `key` is None."""
     action = "Revoke the SSH key" if key is None else f"Publish the SSH key {key.fingerprint}"
     line = b"" if key is None else key.line.encode()
     text = f"{action} of lease {lease_id}."
@@ -165,8 +165,8 @@ async def plan_assignment(
     gpu_ids: Collection[GpuId],
     host: str | None = None,
 ) -> Plan:
-    """Serve a lease with these GPUs from the next hour on; see `assignment.checked_gpus`. Without
-    `host`, the host is unchanged. The plan has terms only if GPUs are missing."""
+    """Plan to assign GPUs to a lease from the next hour on. The login host stays the same unless
+    `host` is given. If there are too few GPUs, the plan's terms state the refund."""
     lease = (await read_book(platform)).lease(lease_id)
     if host is None:
         if not lease.placements:
@@ -192,7 +192,8 @@ async def plan_transfer(platform: Platform, sender: Address, lease_id: int, to: 
 
 
 async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
-    """End a lease after the current hour. If its cluster retires, it ends then, without a fee."""
+    """Plan to end a lease after the current hour. If the cluster is retiring, the lease ends with
+    the cluster's last hour instead, and there is no fee."""
     lease = (await read_book(platform)).lease(lease_id)
     _, last_epoch = await platform.registry.epoch_range(lease.cluster_id)
     until = max((last_epoch or epoch_at(await platform.now())) + 1, lease.from_epoch)
@@ -208,10 +209,8 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
 async def plan_settlement(
     platform: Platform, sender: Address, lease_id: int, reporter_urls: Sequence[str]
 ) -> Plan:
-    """Settle the next final hours that the reporters agree on. One statement may not cover all.
-
-    Raises NoStatement if there are final hours, and the reporters agree on none.
-    """
+    """Plan to settle some or all of a lease's final hours, with a statement that the reporters have
+    signed. Raises NoStatement if they agree on none."""
     lease, contract = (await read_book(platform)).lease(lease_id), platform.get(Leases)
     until = min((await platform.oracle.reading(lease.cluster_id)).epoch + 1, lease.until_epoch)
     if until <= lease.settled_until_epoch:
@@ -230,14 +229,14 @@ async def plan_overdue_settlement(platform: Platform, sender: Address, lease_id:
 
 
 async def plan_rent_payout(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Pay the rent that a cluster has earned into its waterfall."""
+    """Plan to pay the rent that a cluster has earned into its waterfall."""
     contract = platform.get(Leases)
     is_due = await contract.read("dueUsd6", cluster_id)
     return Plan.of(contract.pass_rent(cluster_id) if is_due else None)
 
 
 async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
-    """Pay the sender's refunds that the stablecoin refused before."""
+    """Plan to retry the sender's refunds whose stablecoin transfer failed earlier."""
     contract = platform.get(Leases)
     is_owed = await contract.read("owedUsd6", sender)
     return Plan.of(contract.pay_refund(sender) if is_owed else None)

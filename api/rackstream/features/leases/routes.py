@@ -45,7 +45,7 @@ routes: Final = Routes(pathlib.Path(__file__).parent, "market")
 
 @routes.page("/lease/{lease_id}")
 async def lease_page(request: Request, lease_id: str) -> Response:
-    """A lease: where its rent went, and each refund."""
+    """Show a lease, with its rent split into earned, refunded and escrowed parts."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     cache = site.get(LeaseCache)
@@ -129,7 +129,7 @@ async def get_end_lease(request: Request, lease: str) -> Response:
 async def get_held_leases(
     request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
 ) -> Response:
-    """Leases are sorted newest first."""
+    """Returns the leases that an address holds, newest first."""
     holder = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     held = await site_of(request).get(LeaseCache).leases_of(block, holder)
@@ -160,7 +160,8 @@ async def get_index(
     model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",
     region: Annotated[str, Query(max_length=32, description="Default: all together.")] = "",
 ) -> Response:
-    """The median of new leases by GPU-hours, without related parties, and the leases behind it."""
+    """Returns the median price of recent leases, weighted by GPU-hours, and the leases used. Leases
+    of related parties do not count."""
     block = (await site_of(request).get(ChainReader).latest()).block
     prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
     return answer(request, price_index_answer(block, prices))

@@ -107,7 +107,7 @@ class PriceIndexAnswer(Model):
 
 
 class LeaseDetails(LeaseAnswer):
-    """`rackstream lease view --json`: the API's answer, and what a lessee needs to log in."""
+    """A lease with its login host and SSH key, as `rackstream lease view --json` prints it."""
 
     host: str | None = Field(description="The login host; null until GPUs are assigned.")
     ssh_key: str = Field(description="The holder's published key; empty if there is none.")

@@ -32,7 +32,8 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""Hours this old are settled even if their rent is tiny. They are overdue at twice this age."""
+"""Unsettled hours of this age are settled even if their rent is tiny. At twice this age, they can
+be settled without any refund."""
 
 PARALLEL_LEASES: Final = 8
 
@@ -40,7 +41,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class LeaseTasks(TaskFinder):
-    """Settles leases. The search waits for reporters, so it runs in a loop of its own."""
+    """Finds the leases to settle. It waits for reporters, so it runs in its own keeper loop."""
 
     SEARCH_SECONDS = 0
     LOOP = "leases"

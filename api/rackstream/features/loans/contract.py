@@ -11,12 +11,12 @@ from rackstream.chain.contracts import At, Contract
 from rackstream.types import Address
 
 MIN_DEFAULT_USD6: Final = 10_000_000
-"""Auction.MIN_DEFAULT_USD6: a loan with a smaller debt is never in default."""
+"""A loan with a smaller debt is never in default. Mirrors Auction.MIN_DEFAULT_USD6."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoanTerms:
-    """IFacility.LoanTerms; all zero until the loan is open."""
+    """Mirrors the struct IFacility.LoanTerms. All fields are zero until the loan opens."""
 
     principal_usd6: int
     rate_bps: int
@@ -28,7 +28,7 @@ class LoanTerms:
 
 @dataclass(frozen=True, slots=True)
 class LoanState:
-    """ILendingVault.LoanState."""
+    """A loan's terms and running totals. Mirrors the struct ILendingVault.LoanState."""
 
     terms: LoanTerms
     starts_at: int
@@ -43,7 +43,7 @@ class LoanState:
 
 
 class LendingLimit(IntEnum):
-    """ILendingVault.LendingLimit: the rule that limits the amount that can be lent."""
+    """The rule that currently limits lending. Mirrors the enum ILendingVault.LendingLimit."""
 
     CLOSED = 0
     INFLOW_PAUSED = 1
@@ -63,7 +63,7 @@ class LendingLimit(IntEnum):
 
 
 class Facility(Contract):
-    """contracts/finance/ILendingVault.sol: a loan, whose vault shares belong to its lenders."""
+    """Client for the contract of one loan to a cluster (ILendingVault.sol)."""
 
     ABI = "Facility"
 
@@ -75,14 +75,15 @@ class Facility(Contract):
         return record_of(LoanState, loan, terms=record_of(LoanTerms, loan.terms))
 
     async def debt_usd6(self, *, block: At = "latest") -> int:
-        """Principal and interest owed now, less what the waterfall has assigned; rounded up."""
+        """Return the principal and interest owed now, rounded up. Income that the waterfall has
+        assigned to the loan counts as paid."""
         return int(await self.read("debtUsd6", block=block))
 
     async def is_in_default(self, *, block: At = "latest") -> bool:
         return bool(await self.read("isInDefault", block=block))
 
     async def service_due_usd6(self, second: int, *, block: At = "latest") -> int:
-        """The total debt service due by a Unix second, paid or not."""
+        """Return the total principal and interest scheduled up to a Unix time, paid or not."""
         return int(await self.read("serviceDueUsd6", second, block=block))
 
     async def lendable(self, *, block: At = "latest") -> tuple[int, LendingLimit]:
@@ -91,8 +92,8 @@ class Facility(Contract):
         return int(amount), LendingLimit(limit)
 
     async def min_mint(self, *, block: At = "latest") -> int:
-        """The minimum number of vault shares that a deposit must buy. The first deposit gets one
-        for each 10⁻⁶ dollars."""
+        """Return the fewest vault shares that a deposit must buy. At the first deposit, one vault
+        share costs a millionth of a dollar."""
         return int(await self.read("minMint", block=block))
 
     async def balance_of(self, lender: Address, *, block: At = "latest") -> int:
@@ -102,7 +103,7 @@ class Facility(Contract):
         return int(await self.read("totalSupply", block=block))
 
     async def owed_usd6(self, vault_shares: int, *, block: At = "latest") -> int:
-        """The part of the debt that vault shares stand for, rounded down."""
+        """Convert a number of vault shares to the debt owed to their holder, rounded down."""
         return int(await self.read("convertToAssets", vault_shares, block=block))
 
     async def claimable_usd6(self, lender: Address, *, block: At = "latest") -> int:

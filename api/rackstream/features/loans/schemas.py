@@ -64,7 +64,7 @@ class ListedLoan(ClusterLoan):
 
 
 class DebtCoverage(Model):
-    """`ratioBps` = `earnedUsd6` ÷ `dueUsd6`: the debt service coverage ratio."""
+    """The debt service coverage ratio: income after running cost, divided by the payments due."""
 
     since: int
     until: int
@@ -87,7 +87,7 @@ class CallTerm(Model):
 
 
 class WaitingCall(Model):
-    """A call that offices have agreed to, and that is not executed yet."""
+    """A proposed change to a cluster that waits for consents or for its execution."""
 
     id: Hash
     title: str = Field(description="A description of the call.")
@@ -102,7 +102,7 @@ class WaitingCall(Model):
 
 
 class LoansAnswer(Model):
-    """A cluster's loans; empty without a Vehicle. `/waterfall` lists all lenders."""
+    """A cluster's loans and pending changes. Empty if its shares were issued directly."""
 
     block: AnswerBlock
     cluster_id: int

@@ -49,7 +49,7 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
 
 
 def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
-    """The cluster's ratios, then each loan's terms and schedule."""
+    """Yield tables and lines that show the cluster's debt ratios, then each loan's schedule."""
     yield _coverage_table(reading)
     yield _RATIOS
     for rank, loan in enumerate(reading.loans, start=1):

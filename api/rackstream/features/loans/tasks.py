@@ -5,7 +5,7 @@
 | book payments | the waterfall has assigned enough to a loan since the last time |
 | apply a loan's holding rules | lending is open, and their notice has ended |
 
-Nobody can ask on chain to have loan payments claimed, so lenders claim themselves.
+The keeper does not claim for lenders, because the contract has no way for them to opt in.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from rackstream.types import BPS, ClusterId
 _log = structlog.get_logger(__name__)
 
 LATE_SECONDS: Final = PERIOD_SECONDS
-"""A loan this late has missed an instalment. Monthly income delays sound loans by some days."""
+"""The keeper warns about a loan this late. Shorter delays are normal if income comes monthly."""
 
 
 class LoanTasks(TaskFinder):

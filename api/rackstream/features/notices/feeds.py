@@ -13,18 +13,20 @@ from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""Reminder times before a deadline. P2D suits delegations, whose deadline is three days away."""
+"""How long before a deadline the calendar reminds. Two days suits the three-day deadline for
+delegating votes."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
-"""Reminder times, in seconds after an alert or a warning starts. A calendar only reminds of notices
-that it has fetched, and some calendars fetch once a day or a week."""
+"""Reminder times, in seconds after a warning starts. There are several, because a calendar may
+fetch the feed only once a day or week, and misses earlier reminders."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
-"""Kinds that a calendar shows on their start date. Other notices without a deadline show today."""
+"""The calendar shows these kinds of notice on their start date. Other notices without a deadline
+appear on today's date."""
 
 _ENTRIES_KEPT: Final = 100_000
 _served_at: Final[dict[UUID, int]] = {}
-"""The time at which this process first served each entry that has no start time on chain."""
+"""When this process first served each feed entry. It dates entries that have no time on chain."""
 
 _LINE_OCTETS: Final = 75
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})
@@ -32,8 +34,8 @@ _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\
 
 @dataclass(frozen=True, slots=True)
 class Feed:
-    """A wallet's notices at the second `now`. `id` must not depend on the server, so that entries
-    keep their ids. `path` is the wallet's page below `origin`."""
+    """Renders a wallet's notices as an Atom feed or a calendar. `id` must be the same on every
+    server, so that entries keep their ids. `origin` + `path` is the URL of the wallet's page."""
 
     id: UUID
     title: str

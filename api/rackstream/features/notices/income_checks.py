@@ -28,7 +28,7 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """Build a benchmark from the forecast's rent, which declines at the worst-case rate."""
+        """Use the forecast's rent as the benchmark, falling each year as in the worst outlook."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None
@@ -39,7 +39,8 @@ class IncomeChecker:
         return Yardstick(Basis.FORECAST, sheet.forecast.price_usd6, since, min(RENT_CHANGES_BPS))
 
     async def _index(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """The lease price index as a benchmark, without leases of the cluster's related parties."""
+        """Use the lease price index as the benchmark. Leases of this cluster, or of its issuer,
+        sponsor or operator, are left out."""
         block = payers.reading.block
         book = await self._leases.leases(block)
         own = {

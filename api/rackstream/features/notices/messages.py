@@ -55,7 +55,7 @@ def without_superseded(notices: Sequence[Notice]) -> list[Notice]:
 
 
 def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
-    """Notices about the cluster's status, and about stale or disputed figures."""
+    """Yield notices if a cluster is retired or suspended, or its figures are stale or disputed."""
     status, reports = cluster.registered.status, cluster.reports
     action = _see(cluster.id, "See the cluster", "", "cluster view")
     if status is ClusterStatus.RETIRED:
@@ -87,7 +87,7 @@ def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Not
 def warn_outage(
     cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]
 ) -> Iterator[Notice]:
-    """A notice if less than half of the GPU time was available in the newest final hours."""
+    """Yield a notice if less than half of the GPU time was available in the newest final hours."""
 
     def is_down(epoch: Epoch) -> bool:
         return 2 * measured[epoch].available_gpu_seconds < measured[epoch].contracted_gpu_seconds
@@ -107,7 +107,7 @@ def warn_outage(
 def warn_offices(
     cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]
 ) -> Iterator[Notice]:
-    """A notice if an offered cluster, which always starts with an operator, no longer has one."""
+    """Yield a notice if an offered cluster has lost its operator."""
     if "sponsor" in offices and not offices["operator"]:
         text = (
             "The operator was dismissed, and has no successor: income can stop until holders vote"
@@ -123,7 +123,7 @@ def _end(cluster: ClusterReading) -> int | None:
 
 
 def warn_scheduled_spec(cluster: ClusterReading, spec: ClusterSpec, at: int) -> Iterator[Notice]:
-    """A notice if the specification that takes effect at the second `at` raises costs."""
+    """Yield a notice if the specification that starts at Unix time `at` raises costs."""
     rises = [
         f"{name} rises from {written(before)} to {written(after)}"
         for field, (name, written) in _COSTS.items()
@@ -153,7 +153,7 @@ def warn_offering(offering: OfferingReading) -> Iterator[Notice]:
 
 
 def warn_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iterator[Notice]:
-    """A notice if the registrar has replaced the Vehicle, or can do so from the second `at`."""
+    """Yield a notice if the registrar has replaced the Vehicle, or can do so from time `at` on."""
     if is_replaced or at:
         verb = f"can replace, from {utc(at)} on," if at else "has replaced"
         text = (
@@ -212,7 +212,7 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
 def warn_calls(
     cluster_id: ClusterId, calls: Iterable[PendingCall], debts: Mapping[Address, int], now: int
 ) -> Iterator[Notice]:
-    """Notices of calls that need no further consent. `debts` has the debt of each loan."""
+    """Yield a notice for each agreed change that is not executed yet. `debts` is by loan."""
     action = _see(cluster_id, "See the change", "/loans#consents", "consent list")
     for call in calls:
         if call.ready_at is not None:
@@ -226,7 +226,7 @@ def warn_calls(
 
 
 def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
-    """Notices of open proposals and due objections. A proposal's key is its short id."""
+    """Yield notices about open proposals, and about changes that holders must object to in time."""
     cluster_id = votes.seat.cluster_id
     for proposal in votes.proposals:
         key, page = short_id(proposal.id), f"/votes#proposal{proposal.hex_id[2:18]}"
@@ -280,7 +280,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
 
 
 def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
-    """A notice that a wallet leads a running auction, or is outbid."""
+    """Yield a notice that a bidder leads the running auction, or has been outbid."""
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
     if sale.lot is None or rank is None:
         return

@@ -1,4 +1,4 @@
-"""A notice, and its wording in lists and confirmations."""
+"""Defines notices: the warnings and deadlines that investors see about a cluster or wallet."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from rackstream.types import ClusterId
 
 
 class Severity(IntEnum):
-    """ALERT: money is being lost or taken. WARNING: a loss may follow, or the reader must act."""
+    """How urgent a notice is. ALERT means that money is being lost or taken. WARNING means that a
+    loss may follow, or that the reader must act."""
 
     INFO = 0
     WARNING = 1
@@ -23,7 +24,7 @@ INFO, WARNING, ALERT = Severity
 
 
 class Kind(StrEnum):
-    """The subject of a notice. Its value is the notice's title, and its mark in lists."""
+    """The type of a notice. Its value is the notice's title, and its label in lists."""
 
     LATE_LOAN = "Late loan"
     DEFAULT = "In default"
@@ -105,7 +106,7 @@ class Notice:
 
     @property
     def term(self) -> str:
-        """Format the notice for a confirmation. On pages, users must acknowledge each "Warning"."""
+        """The notice as a line in an order's terms. Pages make users acknowledge warnings."""
         return f"{'Warning' if self.severity else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:
@@ -118,5 +119,5 @@ def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
 
 
 def marks(notices: Iterable[Notice]) -> list[Kind]:
-    """The kinds of notices that a list shows as labels beside a cluster."""
+    """Return the distinct kinds of all warnings and alerts, to label a cluster in a list."""
     return list(dict.fromkeys(notice.kind for notice in notices if notice.severity))

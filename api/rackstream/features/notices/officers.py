@@ -59,7 +59,7 @@ class OfficerReader:
 
 
 def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:
-    """One notice for all open forced transfers, since one vote cancels them."""
+    """Yield a single notice for all open forced transfers, since one vote cancels them all."""
     if not orders:
         return
     at, last = orders[0].executable_at, orders[-1].order_id
@@ -75,7 +75,7 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
 
 
 def recovery_notice(order: Order) -> Notice:
-    """The notice that tells a replacement wallet to execute the recovery of a lost wallet."""
+    """Build the notice that tells a lost wallet's replacement when to execute the recovery."""
     text = (
         f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
         f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."

@@ -1,7 +1,8 @@
-"""Answers five questions about a cluster. No I/O.
+"""Assesses how well a cluster protects its holders or lenders. No I/O.
 
-Are the GPUs attested? Does the party have the promises? Does the income match the GPUs' work? Who
-is paid first? Can the party get out? A check that cannot be made is shown as not made.
+It answers five questions. Are the GPUs attested? Do the ten promises apply? Does the income match
+the GPUs' work? Who is paid first? Can the investor get out? If a check cannot be made, the result
+says so.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ Topic = Literal["gpus", "rights", "income", "rank", "exit"]
 
 
 class Standing(StrEnum):
-    """The state of a protection. CAUTION and WARNING (more severe) both mean that it is missing."""
+    """Whether a protection is in place. CAUTION means it is missing; WARNING is more severe."""
 
     WARNING = "warning"
     CAUTION = "caution"
@@ -32,7 +33,7 @@ class Standing(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Protection:
-    """The answer to one of this module's five questions. `title` is short, without a full stop."""
+    """The result of one check of investor protection, such as whether the GPUs are attested."""
 
     topic: Topic
     standing: Standing
@@ -40,7 +41,7 @@ class Protection:
     text: str
 
     def term(self, cluster_id: int) -> str:
-        """Format the protection as a term of a plan, in the form that `Review` sorts."""
+        """Format the protection as a line in an order's terms. `Review` sorts by its first word."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 
@@ -115,7 +116,7 @@ def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool)
 def assess_exit(
     offering: OfferingReading | None, party: Party, lock_ups: Sequence[int], *, awaits_gpus: bool
 ) -> Protection:
-    """Assess whether the party can exit. `lock_ups` has the Unix second at which each ends."""
+    """Assess whether investors can sell or withdraw. `lock_ups` has the lock-ups' end times."""
     if party == "lenders":
         title, text = "No early withdrawal", "Income repays you over the loan’s whole term."
     elif lock_ups:

@@ -1,4 +1,4 @@
-"""Lists a cluster's notices and protections, from what the other features' readers know.
+"""Collects a cluster's notices and protections from the readers of the other features.
 
 `portfolios/notices.py` adds the notices of one wallet.
 """
@@ -40,15 +40,16 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId, Epoch
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
-"""The time for which a draw on the reserve or a refunded offering stays a notice."""
+"""How long a notice about a payment from the reserve, or a refunded offering, is shown."""
 
 _PARALLEL: Final = 16
 
 
 class NoticeReader:
-    """Reads each cluster's notices once per block. Pages reuse the readers in its attributes.
+    """Reads the notices and protections of clusters, with a cache for each block.
 
-    Its methods raise UnknownCluster, Unavailable or ChainError.
+    Its attributes are readers that pages share. Methods raise UnknownCluster, Unavailable or
+    ChainError.
     """
 
     def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
@@ -72,13 +73,13 @@ class NoticeReader:
     async def read_many(
         self, reading: BlockReader, cluster_ids: Iterable[int]
     ) -> dict[int, list[Notice]]:
-        """The notices of several clusters, by cluster id."""
         ids = sorted(set(cluster_ids))
         found = await map_concurrently(lambda id_: self.read(reading, id_), ids, _PARALLEL)
         return dict(zip(ids, found, strict=True))
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
-        """The lines for a review: current notices and, for a `party`, its protections."""
+        """Return the lines that a signer sees before investing in these clusters: their notices
+        and, if `party` is given, that party's protections."""
         reading, terms = await newest_block(self._platform), list[str]()
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
@@ -91,7 +92,8 @@ class NoticeReader:
     async def protections(
         self, reading: BlockReader, cluster_id: int, party: Party = "holders"
     ) -> list[Protection]:
-        """A cluster's protections, missing ones first; empty if it has ended or has no shares."""
+        """Assess a cluster's investor protections, and list the missing ones first. Empty if the
+        cluster has ended or has no share token."""
         (cluster, tranches), offering = await asyncio.gather(
             reading.waterfall(cluster_id), self.offerings.offering(reading, cluster_id)
         )
@@ -211,7 +213,7 @@ class NoticeReader:
 
     @cached(BLOCKS_KEPT)
     async def _replacements(self, block: Block) -> dict[int, int]:
-        """Map each cluster with a scheduled issuer replacement to its earliest Unix second."""
+        """Map each cluster whose issuer is about to be replaced to the earliest time for that."""
         platform, found = self._platform, {}
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):

@@ -27,7 +27,7 @@ routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
 @routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "List a cluster's notices", 404)
 async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Show these notices to anybody who is about to invest in the cluster."""
+    """Returns the cluster's warnings and deadlines. Show them to anybody about to invest."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     notices = await site.get(NoticeReader).read(reading, cluster_id)
@@ -38,8 +38,8 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Re
 async def get_protections(
     request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
 ) -> Response:
-    """Five answers for holders or lenders: proof of the GPUs, rights, income, rank and exit. A
-    cluster that has ended, or has no shares, has none."""
+    """Returns five checks for holders or lenders: proof of the GPUs, rights, income, order of
+    payment and exit. The list is empty if the cluster has ended or has no shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     found = listed_protections(await site.get(NoticeReader).protections(reading, cluster_id, party))

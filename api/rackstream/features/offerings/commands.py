@@ -213,7 +213,7 @@ async def create(
     trustee: Address | None,
     beyond_income: bool = False,
 ) -> None:
-    """Register a cluster whose shares are to be offered; later, open it for subscriptions.
+    """Register a cluster for an offering, or open its subscriptions. Run this twice.
 
     The first run deploys the cluster’s Vehicle, registers the cluster and its share, and appoints
     the trustee. After the sponsor’s `finalize`, the second run compares the terms with the file and
@@ -248,10 +248,10 @@ async def create(
 @cluster_argument
 @_file_option
 async def finalize(run: Run, cluster_id: int, path: Path) -> None:
-    """Fix the terms of an offering for good.
+    """Fix the terms of an offering permanently.
 
-    This also deploys the file’s loans with their highest terms. They stay closed until sponsor and
-    trustee open them.
+    This also deploys a contract for each loan in the file, with its upper limits. Nobody can lend
+    until sponsor and trustee open the loan.
     """
     from rackstream.features.clusters import cluster_file
     from rackstream.features.offerings import creation
@@ -290,8 +290,8 @@ async def cancel(run: Run, cluster_id: int) -> None:
 async def allot(run: Run, cluster_id: int) -> None:
     """Issue the shares to the investors who paid for them.
 
-    This is possible in the week after subscriptions close. Run it again for an investor whom a
-    holding rule refused, once the cause is removed.
+    This is possible in the week after subscriptions close. If a holding rule refuses an investor,
+    remove the cause and run the command again.
     """
     from rackstream.chain.plan import NEXT_BLOCK
     from rackstream.features.offerings import plans
@@ -354,7 +354,7 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
 @cluster_argument
 @payment_options("give back")
 async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int | None) -> None:
-    """Give back money that an offering paid for hardware, such as for a cancelled order.
+    """Return money that the supplier got from an offering, for example after a cancelled order.
 
     The investors get it with `refund` once the offering has failed or its delivery date has passed.
     Until then, sponsor and trustee can have it paid to another supplier.

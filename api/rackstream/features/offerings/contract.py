@@ -21,11 +21,11 @@ CREATION_EVENTS: Final = {
     "Facility": "AuthorityUpdated",
     "HolderGovernor": "LateQuorumVoteExtensionSet",
 }
-"""An event that each contract's constructor emits."""
+"""For each contract, an event that its constructor emits. It locates the creating transaction."""
 
 
 class OfferingState(IntEnum):
-    """IOffering.OfferingState."""
+    """The stage of an offering. Mirrors the enum IOffering.OfferingState."""
 
     NONE = 0
     OPEN = 1
@@ -37,7 +37,7 @@ class OfferingState(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class OfferingTerms:
-    """IOffering.OfferingTerms; `prospectus` is the document's SHA-256."""
+    """An offering's fixed terms (IOffering.OfferingTerms). `prospectus` is a SHA-256 hash."""
 
     price_usd6: int
     soft_cap_shares: int
@@ -51,7 +51,7 @@ class OfferingTerms:
 
 @dataclass(frozen=True, slots=True)
 class OfferingTotals:
-    """IOffering.OfferingTotals."""
+    """An offering's running totals of shares, GPUs and money (IOffering.OfferingTotals)."""
 
     vehicle: Address
     subscribers: int
@@ -68,7 +68,7 @@ class OfferingTotals:
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """IOffering.Subscription: what one account subscribed."""
+    """One account's subscription to an offering. Mirrors the struct IOffering.Subscription."""
 
     shares: int
     is_allotted: bool
@@ -77,7 +77,8 @@ class Subscription:
 
 @dataclass(frozen=True, slots=True)
 class Hardware:
-    """IVehicle.Hardware; `passed_at` is 0 if no acceptance test passed."""
+    """A cluster's planned and accepted GPUs (IVehicle.Hardware). `passed_at` is 0 until an
+    acceptance test has passed."""
 
     planned_gpus: int
     accepted_gpus: int
@@ -87,7 +88,7 @@ class Hardware:
 
 @dataclass(frozen=True, slots=True)
 class Financing:
-    """IVehicle.Financing: where the money for the hardware came from."""
+    """The money raised from shares and loans, and the current debt (IVehicle.Financing)."""
 
     shares_sold_usd6: int
     lent_usd6: int
@@ -95,7 +96,7 @@ class Financing:
 
 
 class Office(IntEnum):
-    """IVehicle.Office: the roles that decide on a cluster's changes."""
+    """The parties that decide on changes to a cluster. Mirrors the enum IVehicle.Office."""
 
     SPONSOR = 0
     TRUSTEE = 1
@@ -106,7 +107,8 @@ class Office(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Consent:
-    """IVehicle.Consent: an office's answer to a call. All zero if it has no valid answer."""
+    """An office's consent or objection to a call (IVehicle.Consent). All fields are zero if the
+    office has not answered, or its answer has expired."""
 
     account: Address
     given_at: int
@@ -119,7 +121,7 @@ class Consent:
 
 
 class Offering(Contract):
-    """contracts/finance/IOffering.sol."""
+    """Client for the contract that sells clusters' shares and holds the escrow (IOffering.sol)."""
 
     ABI = "Offering"
 
@@ -140,7 +142,7 @@ class Offering(Contract):
         )
 
     async def releasable_usd6(self, cluster_id: int, *, block: At = "latest") -> int:
-        """The amount that `release` would pay now."""
+        """Return the amount that is due to the supplier from the escrow now."""
         return int(await self.read("releasableUsd6", cluster_id, block=block))
 
     async def refundable_usd6(
@@ -151,7 +153,7 @@ class Offering(Contract):
 
 
 class Vehicle(Contract):
-    """contracts/finance/IVehicle.sol."""
+    """Client for the contract that issues an offered cluster's shares (IVehicle.sol)."""
 
     ABI = "Vehicle"
 
@@ -165,7 +167,7 @@ class Vehicle(Contract):
         return record_of(Financing, await self.read("financing", block=block))
 
     async def facilities(self, *, block: At = "latest") -> tuple[Address, ...]:
-        """The cluster's facilities by seniority."""
+        """Return the addresses of the cluster's loans, the most senior first."""
         return tuple(await self.read("facilities", block=block))
 
     async def test_ends_with(self, *, block: At = "latest") -> int:
@@ -173,16 +175,14 @@ class Vehicle(Contract):
         return int(await self.read("testEndsWith", block=block))
 
     async def lead_agent(self, *, block: At = "latest") -> tuple[Address | None, bool]:
-        """The account that speaks for the lenders (None while nothing is owed), and whether its
-        loan is in default.
-        """
+        """Return the agent who speaks for all lenders, and whether that agent's loan is in default.
+        The agent is None while nothing is owed."""
         agent, is_in_default = await self.read_all("leadAgent", block=block)
         return None if agent == ZERO_ADDRESS else Address(agent), bool(is_in_default)
 
     async def consent_of(
         self, target: Address, data: bytes, office: Office, *, block: At = "latest"
     ) -> Consent:
-        """An office's consent or objection to a call."""
         return record_of(
             Consent, await self.read("consentOf", target, data, int(office), block=block)
         )
@@ -197,6 +197,6 @@ async def offered_by(platform: Platform, cluster_id: int, block: At = "latest") 
 
 
 def first_block(platform: Platform) -> int:
-    """The block of the deployment's Offering, before which no cluster had a Vehicle."""
+    """Return the block in which the Offering was deployed. Searches for its events start there."""
     record = platform.deployment.find(Offering.ABI)
     return 0 if record is None else record.block

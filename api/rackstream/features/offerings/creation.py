@@ -59,7 +59,7 @@ _PARALLEL_CALLS: Final = 16
 _MIN_COVERAGE_BPS: Final = 12_000
 
 _CORE: Final = ("Authority", "ClusterRegistry", "IdentityRegistry", "MetricsOracle", "Waterfall")
-"""The contracts in the first fields of `VehicleSystem`, and of a Facility's constructor struct."""
+"""The platform's contracts that the constructors of Vehicle and Facility take, in this order."""
 
 _ADDRESS_BYTES: Final = 32
 """The size of an address in constructor arguments."""
@@ -67,7 +67,7 @@ _ADDRESS_BYTES: Final = 32
 
 @dataclass(frozen=True, slots=True)
 class Offered:
-    """A registered cluster with a Vehicle. `is_final` if its sponsor has fixed the terms."""
+    """A registered cluster with a Vehicle. `is_final` is true once the terms are fixed."""
 
     cluster_id: int
     vehicle: Vehicle
@@ -84,7 +84,7 @@ async def create(
     deployer: Address | None = None,
     beyond_income: bool = False,
 ) -> Plan:
-    """The registrar's next steps.
+    """Plan the registrar's next stage in setting up an offering.
 
     1. Check signer and file. Deploy the sponsor's Vehicle, unless an interrupted run left one.
     2. Register the cluster with the Vehicle as issuer, and its share. Appoint the trustee.
@@ -94,7 +94,7 @@ async def create(
     Without `sponsor` or `trustee`, those of the cluster are kept; a new cluster gets `sender`.
 
     Raises InvalidInput for terms that the contracts would refuse, and Conflict if the cluster has
-    another trustee or other terms, or if its forecast would not serve its loans.
+    another trustee or other terms, or if its forecast income is too low for its loans.
     """
     wanted = _offering_in(cluster)
     appointment = f"Appoint {trustee or sender} as the trustee."
@@ -154,8 +154,8 @@ async def finalize(
     *,
     deployer: Address | None = None,
 ) -> Plan:
-    """The sponsor's next step: deploy the holders' governor and each of the file's loans, then fix
-    all terms for good.
+    """Plan the sponsor's next step. The steps deploy the holders' voting contract and each loan in
+    the file, and then fix all terms permanently.
 
     Raises Conflict if the file describes another cluster.
     """
@@ -207,9 +207,10 @@ async def finalize(
 async def find_offered(
     platform: Platform, cluster: ClusterFile, sponsor: Address | None = None
 ) -> Offered | None:
-    """Find the file's cluster, unless its offering has failed. `sponsor` narrows the search.
+    """Find the registered cluster that matches a cluster file, ignoring failed offerings.
 
-    The name is compared too: without serial numbers, equal racks have the same specification.
+    `sponsor` narrows the search. The name must match too, because identical racks have the same
+    specification until their serial numbers are known.
     """
     wanted = (cluster.authorised_shares, tuple(cluster.spec.values()))
     async for event in platform.registry.newest_first(
@@ -263,7 +264,8 @@ async def _require_created_by(platform: Platform, contract: Contract, creation: 
 
 
 async def _release_of(platform: Platform, vehicle: Address | None) -> Release:
-    """Find a Vehicle's release; for None, a new Vehicle's. Raises Conflict for unknown code."""
+    """Find the contract release of a Vehicle, or the release that a new one would get if `vehicle`
+    is None. Raises Conflict for unknown code."""
     if vehicle is None:
         return platform.releases.by_name()["Vehicle"]
     release = platform.releases.find_by_code("Vehicle", await platform.client.code_at(vehicle))
@@ -308,7 +310,7 @@ def _describe(
 
 
 def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
-    """Warn if the forecast, after running cost, is below 1.2 times the largest loan payments.
+    """Warn if the forecast income, after running cost, is below 1.2 times the loan payments.
 
     Raises Conflict instead if the issuer stated the forecast, unless `takes_risk` is set.
     """
@@ -330,7 +332,7 @@ def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
 
 
 def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:
-    """Return the terms, with the loans' payment limits removed if the release is too old."""
+    """Return the offering's terms as `release` stores them: older ones have no payment limits."""
     loans = tuple(replace(loan, payment_bps=ANY_PAYMENT_BPS) for loan in offering.loans)
     return replace(offering, loans=loans) if release.name in OLDER_RELEASES else offering
 
@@ -468,7 +470,7 @@ async def find_created(
 async def _find_unused_vehicle(
     platform: Platform, sponsor: Address, deployer: Address
 ) -> Address | None:
-    """A Vehicle of this sponsor that no cluster was registered with."""
+    """Find a Vehicle that was deployed for this sponsor, but has no cluster yet."""
     registrations = platform.registry.newest_first(
         ["ClusterRegistered"], from_block=first_block(platform)
     )
@@ -481,10 +483,10 @@ async def _find_unused_vehicle(
 
 
 async def was_created_by(platform: Platform, contract: Contract, creation: bytes) -> bool:
-    """Whether the input of the transaction that created the contract begins with `creation`.
+    """Whether the contract was deployed with the creation code `creation`.
 
-    Comparing the deployed code is not enough: another constructor can return the same code and
-    leave a debt to the sponsor in its storage. The constructor's event leads to the transaction.
+    Comparing the deployed code is not enough: another constructor could return the same code, but
+    store a debt to the sponsor. The creating transaction is found through the constructor's event.
     """
     async for event in contract.newest_first(
         [CREATION_EVENTS[contract.abi.name]], from_block=first_block(platform)

@@ -22,7 +22,8 @@ STANDING_OFFER: Final = (
 
 
 def refund_warnings(offering: OfferingReading | None) -> list[str]:
-    """Warn those who buy shares or take them as collateral that refunds go to the subscriber."""
+    """Warn that refunds for undelivered GPUs go to the original subscriber, not to a later buyer of
+    the shares. Applies only to Vehicles before release 0.4.0."""
     if offering is None or offering.has_vote or not offering.awaits_gpus:
         return []
     terms, planned = offering.terms, offering.totals.planned_gpus
@@ -46,12 +47,13 @@ async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = 
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:
-    """Whether a dispute could delay a test that must be evaluated by `deliverBy`."""
+    """Whether a dispute could push the acceptance test past its deadline (before release 0.4.0)."""
     return not offering.has_vote and offering.awaits_gpus and offering.test_ends_with > 0
 
 
 def margin_warning(offering: OfferingReading, now: int) -> str | None:
-    """A warning if a dispute of the running test could outlast `deliverBy`."""
+    """Return a warning if the running acceptance test ends too close to its deadline to leave time
+    for a dispute."""
     ends_at = max(epoch_end(Epoch(offering.test_ends_with)), now)
     deliver_by = offering.terms.deliver_by
     if not is_exposed_to_disputes(offering) or deliver_by - ends_at >= OLD_MARGIN_SECONDS:

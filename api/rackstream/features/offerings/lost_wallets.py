@@ -15,21 +15,21 @@ from rackstream.types import Address
 
 
 def refunds_lost_wallets(platform: Platform) -> bool:
-    """Whether the Offering's release refunds lost wallets. A record without a release is old."""
+    """Whether the Offering is old enough (before release 0.4.0) to pay refunds to lost wallets."""
     record = platform.deployment.find(Offering.ABI)
     return record is not None and record.release in (None, "0.2.0", "0.3.0")
 
 
 def pays_lost_wallets(platform: Platform) -> bool:
-    """Whether this deployment's CapitalProceeds pays lost wallets."""
+    """Whether the platform is old enough (before release 0.5.0) to pay proceeds to lost wallets."""
     record = platform.deployment.find("CapitalProceeds")
     return record is not None and record.release in (None, *OLDER_RELEASES)
 
 
 async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> Step | None:
-    """The step that freezes the lost wallet that would receive `account`'s money.
+    """Build the step that freezes the wallet that would receive `account`'s money, if it is lost.
 
-    None if that wallet is not lost, or was frozen for this reason before.
+    Returns None if that wallet is not lost, or was frozen for this reason before.
     """
     if await platform.identity.read("canSend", account, block=NEXT_BLOCK):
         return None

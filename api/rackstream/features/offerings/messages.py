@@ -32,7 +32,7 @@ STATE_WORDS: Final = {
 
 
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
-    """Explain which holding rule refuses `wanted` whole shares, and how many would pass."""
+    """Explain why a holding rule refuses an investor `wanted` shares, and what would be allowed."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
             f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"
@@ -64,7 +64,7 @@ def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int
 
 @dataclass(frozen=True)
 class OfferingPage:
-    """A cluster's offering as pages show it at the Unix second `now`."""
+    """An offering's reading, with the labels and sentences that pages show at Unix time `now`."""
 
     reading: OfferingReading
     cluster: ClusterPage
@@ -162,7 +162,7 @@ class OfferingPage:
 
 @dataclass(frozen=True)
 class SubscriptionRow:
-    """An account's subscription to one offering, and the actions that are open to it."""
+    """An account's subscription to one offering, as its portfolio shows it."""
 
     offering: OfferingPage
     reading: SubscriptionReading
@@ -178,7 +178,7 @@ class SubscriptionRow:
 
     @property
     def is_outstanding(self) -> bool:
-        """Whether its money is in escrow, or waits to be refunded."""
+        """Whether the subscriber's money is still in escrow, or waits to be refunded."""
         is_running = self.offering.reading.state in (OfferingState.OPEN, OfferingState.ALLOTTING)
         return is_running or self.reading.refundable_usd6 > 0
 

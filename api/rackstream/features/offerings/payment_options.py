@@ -1,7 +1,7 @@
-"""`--amount` and `--total`, for payments that have no reference on chain.
+"""The options `--amount` and `--total`, for payments that have no reference on chain.
 
-A retried `--amount` cannot be told apart from a second payment. `--total` names the sum of all
-payments of an account instead, so repeating it sends nothing.
+A retry with `--amount` looks like a second payment. `--total` gives the sum of all the account's
+payments instead, so it is safe to repeat.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def payment_options(verb: str) -> Callable[[Function], Function]:
-    """Add both options. `verb` says what happens to the dollars."""
+    """Return a decorator that adds `--amount` and `--total`, with `verb` in their help."""
     amount = click.option("--amount", type=SixDecimals(), help=f"Dollars to {verb} now.")
     total = click.option(
         "--total",
@@ -32,7 +32,7 @@ def payment_options(verb: str) -> Callable[[Function], Function]:
 
 @dataclass(frozen=True)
 class WantedPayment:
-    """The values of both options, in 10⁻⁶ dollars."""
+    """The payment that the user asked for: exactly one of `--amount` and `--total`."""
 
     amount_usd6: int | None
     total_usd6: int | None

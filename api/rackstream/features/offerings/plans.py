@@ -30,7 +30,7 @@ _PARALLEL_CALLS: Final = 16
 
 
 def offering_of(platform: Platform, cluster_id: int) -> Offering:
-    """The deployment's Offering. Raises UnknownCluster if there is none."""
+    """Return the platform's Offering contract. Raises UnknownCluster if there is none."""
     offering = platform.find(Offering)
     if offering is None:
         raise UnknownCluster(cluster_id)
@@ -46,7 +46,7 @@ async def subscribe(
     *,
     in_all: bool = False,
 ) -> Plan:
-    """Pay for whole shares of `investor`, by default the sender.
+    """Plan to subscribe to whole shares for `investor`, by default the sender.
 
     With `in_all`, `shares` includes earlier subscriptions. Holding rules are checked before the
     sender's balance.
@@ -111,7 +111,8 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Raise TransactionRefused if the limit per investor is below the `left` unsold shares."""
+    """Raise TransactionRefused if an investor may hold fewer shares than are `left` unsold, so that
+    the error names the tighter limit."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -121,7 +122,6 @@ async def _require_within_holding(
 
 
 async def unsubscribe(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Withdraw the sender's whole subscription."""
     offering = await _known(platform, cluster_id)
     shares = (await offering.subscription_of(cluster_id, sender)).shares
     paid = shares * (await offering.terms_of(cluster_id)).price_usd6
@@ -136,8 +136,8 @@ async def refund(
     investor: Address | None = None,
     pay_lost_wallet: bool = False,
 ) -> Plan:
-    """Pay back what is due to `investor`, by default the sender. Raises Conflict if the money would
-    go to a lost wallet."""
+    """Plan the refund that is due to `investor`, by default the sender. Raises Conflict if the
+    money would go to a lost wallet."""
     offering, investor = await _known(platform, cluster_id), investor or sender
     amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
     if amount and not pay_lost_wallet and await _freeze_first(platform, cluster_id, investor):
@@ -170,7 +170,7 @@ async def refund_all(
 
 
 async def cancel(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Cancel an offering, as its sponsor or trustee."""
+    """Plan to cancel an offering. The sender must be its sponsor or trustee."""
     found = await read_offering(platform, cluster_id)
     name = await (await platform.share(cluster_id)).name()
     terms = [
@@ -183,8 +183,7 @@ async def cancel(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 async def allot(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Issue the shares that were paid for. The contract skips investors whom a holding rule
-    refuses."""
+    """Plan to issue the paid shares. The contract skips investors whom a holding rule refuses."""
     offering = await _known(platform, cluster_id)
     waiting = await without_shares(offering, cluster_id, await _subscribers(platform, cluster_id))
     steps = [allotment_step(offering, cluster_id, batch) for batch in in_batches(waiting)]
@@ -194,7 +193,7 @@ async def allot(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 async def without_shares(
     offering: Offering, cluster_id: int, investors: list[Address]
 ) -> list[Address]:
-    """The investors who have paid and still wait for their shares."""
+    """Filter `investors` down to those who have paid and still wait for their shares."""
 
     async def is_waiting(investor: Address) -> bool:
         found = await offering.subscription_of(cluster_id, investor)
@@ -204,7 +203,7 @@ async def without_shares(
 
 
 def in_batches(investors: list[Address]) -> list[list[Address]]:
-    """The investors of each transaction of an allotment."""
+    """Split the investors into batches that each fit into one allotment transaction."""
     firsts = range(0, len(investors), MAX_ALLOTMENTS)
     return [investors[first : first + MAX_ALLOTMENTS] for first in firsts]
 
@@ -217,11 +216,11 @@ def allotment_step(offering: Offering, cluster_id: int, investors: list[Address]
 async def evaluate_test(
     platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
 ) -> Plan:
-    """Evaluate an acceptance test that has ended. The plan is empty while the test still runs.
+    """Plan to evaluate an acceptance test that has ended. The plan is empty while the test runs.
 
     A failing test gets another day, because it may still pass and a failure restarts it. If a
-    delivery was waiting for a new payee or for `deliverBy`, the plan records that delivery instead.
-    Raises Conflict while the payee is being replaced.
+    passed test has not been recorded as a delivery yet, the plan does that instead. Raises Conflict
+    while the supplier is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):
@@ -244,7 +243,7 @@ async def evaluate_test(
 async def pay_supplier(
     platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
 ) -> Plan:
-    """Pay the payee what is due. Raises Conflict while the payee is being replaced."""
+    """Plan to pay the supplier from the escrow. Raises Conflict while it is being replaced."""
     await _paying_vehicle(platform, cluster_id, pay_old_payee)
     found = await read_offering(platform, cluster_id)
     # List the amount in the terms, so that the signer confirms it after the acceptance test.
@@ -254,7 +253,7 @@ async def pay_supplier(
 
 
 async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd6: int) -> Plan:
-    """Pay money that the supplier got back into the escrow."""
+    """Plan to return money to the escrow that the supplier had received from it."""
     totals = (await read_offering(platform, cluster_id)).totals
     if usd6 > (kept := totals.released_usd6 - totals.returned_usd6):
         raise ContractReverted("Offering_ReturnOutOfRange", {"amountUsd6": usd6, "limit": kept})

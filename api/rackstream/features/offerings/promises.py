@@ -21,7 +21,7 @@ WITHOUT_SAFEGUARDS: Final = (*OLDER_RELEASES, "0.5.0")
 
 
 class Promises(NamedTuple):
-    """The terms that each party is shown."""
+    """The promises and risks to show to holders, to lenders and to the supplier."""
 
     holders: tuple[Term, ...] = ()
     lenders: tuple[Term, ...] = ()
@@ -29,8 +29,8 @@ class Promises(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """One promise. `without` describes the risk in release 0.4.0, which lacks the promise. `older`
-    describes the risk in earlier releases, if it differs."""
+    """One guarantee of the contracts, as text for users. `without` describes the risk in release
+    0.4.0, which lacks it. `older` describes the risk in earlier releases, if that differs."""
 
     parties: str
     title: str
@@ -162,7 +162,8 @@ SAFEGUARDS: Final = (
         " this cluster’s offices recover it.",
     ),
 )
-"""Safeguards against bypassing the promises. `without` is the risk before release 0.6.0."""
+"""Safeguards that keep officers from bypassing the promises. Here `without` describes the risk in
+releases before 0.6.0."""
 
 _FALSE_RECOVERY: Final = (
     "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"
@@ -181,7 +182,7 @@ NOT_PROMISED: Final = {
     " operator and reporters can make good GPUs fail their test. Until the cluster is live, a vote"
     f" can replace you. {_FALSE_RECOVERY}",
 }
-"""At most five sentences for each party, the largest loss first. SECURITY.md has the rest."""
+"""The main risks that no promise covers, by party, the largest first. SECURITY.md has all."""
 
 _SPARE_RISK: Final = (
     "Sponsor and trustee can use the spare facility for hardware, without a vote. That adds to the"
@@ -195,7 +196,8 @@ _LOST_WALLET: Final = 10
 
 @dataclass(frozen=True)
 class Figures:
-    """The numbers that a cluster's promises quote. The flags describe the shared contracts."""
+    """The cluster's numbers that are quoted in the text of its promises. The two flags depend on
+    the release of the platform's contracts."""
 
     hardware_usd6: int
     max_tariff: int
@@ -226,7 +228,8 @@ class Figures:
 
 
 def promises_of(release: str | None, figures: Figures) -> Promises:
-    """List the promises and risks of a Vehicle's `release`. None stands for unknown code."""
+    """List the promises that a Vehicle's contract release keeps, and the risks of those it lacks.
+    `release` is None if the Vehicle's code is unknown."""
     if release is None:
         return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
     terms = []
@@ -247,7 +250,7 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
 
 
 def _risk_of(number: int, release: str, figures: Figures) -> str:
-    """The risk that a cluster has because it lacks a promise; empty if it has the promise."""
+    """Describe the risk if the cluster lacks promise `number`. Empty if it has that promise."""
     promise = PROMISES[number - 1]
     if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
         is_oldest = release in OLDER_RELEASES[:-1]
@@ -258,6 +261,6 @@ def _risk_of(number: int, release: str, figures: Figures) -> str:
 
 
 def has_safeguards(platform: Platform) -> bool:
-    """Whether the shared contracts are of release 0.6.0 or later. The oldest records name none."""
+    """Whether the platform's contracts are of release 0.6.0 or later."""
     record = platform.deployment.find("ClusterRegistry")
     return record is not None and record.release not in (None, *WITHOUT_SAFEGUARDS)

@@ -77,13 +77,11 @@ async def get_subscribe(request: Request, clusters: str, shares: str = "") -> Re
 
 @routes.wallet("/withdraw")
 async def get_withdraw(request: Request, clusters: str) -> Response:
-    """The transaction that cancels a subscription."""
     return await simulated_step(request, plans.unsubscribe, parse_clusters(clusters)[0])
 
 
 @routes.wallet("/refund")
 async def get_refund(request: Request, clusters: str) -> Response:
-    """The transaction that refunds an investor."""
     return await simulated_step(request, plans.refund, parse_clusters(clusters)[0])
 
 

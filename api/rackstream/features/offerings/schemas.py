@@ -74,7 +74,7 @@ class OfferingAnswer(ListedOffering):
 def offerings_answer(
     block: Block, total: int, following: ClusterId | None, found: Sequence[OfferingPage]
 ) -> ListedOfferings:
-    """A page of offerings, of which there are `total`."""
+    """Build one page of the offering list. `following` is the cursor for the next page."""
     return ListedOfferings(
         block=answer_block(block),
         total=total,

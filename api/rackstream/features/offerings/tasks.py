@@ -49,7 +49,7 @@ from rackstream.types import Address, ClusterId, Epoch
 _log = structlog.get_logger(__name__)
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
-"""The keeper retests the hardware after this time: half the time for which a pass allows loans."""
+"""The keeper retests the hardware after this time. Lending needs a pass in the last 14 days."""
 
 _PARALLEL_CALLS: Final = 16
 
@@ -57,7 +57,7 @@ _PARALLEL_CALLS: Final = 16
 async def for_each_offering(
     context: TaskContext, find: Callable[[ClusterId, Vehicle], Awaitable[list[Task]]]
 ) -> list[Task]:
-    """The tasks that `find` returns for each cluster with an offering and a checked Vehicle."""
+    """Call `find` for each offered cluster that the registrar has opened, and collect the tasks."""
     platform, tasks = context.platform, []
     if platform.find(Offering) is None:
         return []
@@ -198,7 +198,7 @@ class OfferingTasks(TaskFinder):
 
 
 class LostWalletTasks(TaskFinder):
-    """Freezes lost wallets early, because anybody can trigger a payment to them once it is due."""
+    """Freezes lost wallets before they are owed money, since anybody can trigger a due payment."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
@@ -246,7 +246,7 @@ class LostWalletTasks(TaskFinder):
 
 
 class DeliveryWatch(TaskFinder):
-    """Warns while a dispute could cost a supplier its payment, as before release 0.4.0."""
+    """Warns if a dispute could cost a supplier its payment. Applies only before release 0.4.0."""
 
     LOOP = "watch"
 
@@ -282,7 +282,7 @@ def _task(purpose: str, step: Step) -> Task:
 
 
 def _can_refund(state: OfferingState, totals: OfferingTotals) -> bool:
-    """Whether any refund is possible. If not, the subscriptions need not be read."""
+    """Whether the offering can owe any investor a refund."""
     is_unissued = totals.subscribed_shares > totals.issued_shares
     return state in (OfferingState.SETTLED, OfferingState.FAILED) or (
         state is OfferingState.SOLD and is_unissued

@@ -1,4 +1,4 @@
-"""The terms of an offering: the one list that the page, the REST API and the commands show."""
+"""Writes an offering's terms as text, for the page, the REST API and the commands."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares
 from rackstream.types import BPS
 
 WITHDRAWAL_NOTICE_SECONDS: Final = 2 * SECONDS_A_DAY
-"""Offering.WITHDRAWAL_NOTICE_SECONDS."""
+"""Subscribers can withdraw until this long before the offering closes, as in Offering.sol."""
 
 _CLASSES: Final = ("retail", "professional", "institutional")
 
@@ -44,7 +44,7 @@ class TermSheet:
         charter: The Vehicle's struct `Charter`.
         limits: The share's `HoldingLimits` in force.
         loans: The loans' limits, the most senior first.
-        has_vote: Whether the Vehicle has a governor, as since release 0.4.0.
+        has_vote: Whether the holders can vote. True since release 0.4.0.
     """
 
     sale: OfferingTerms
@@ -79,9 +79,8 @@ class TermSheet:
 
     @property
     def locked_until(self) -> dict[str, int]:
-        """Return the Unix second at which each investor class's lock-up ends, if after `now`. Once
-        shares are unlocked, the earlier of the charter's day and the current limit's day
-        applies."""
+        """The end of each investor class's lock-up as a Unix time, omitting past ones. The earlier
+        of the charter's date and the date currently on chain applies."""
         ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 

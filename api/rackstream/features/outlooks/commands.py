@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
     """Show what $1,000 returns if rents stay flat, or fall by 10 % or 20 % a year.
 
-    A live cluster starts from its last 30 days, any other from the issuer's forecast. --json also
-    has each month's cash.
+    A live cluster's outlook is based on its last 30 days. Before that, it is based on the issuer's
+    forecast. --json adds the cash flow of each month.
     """
     from rackstream.features.income.reader import newest_block
     from rackstream.features.income.sources import PayerReader

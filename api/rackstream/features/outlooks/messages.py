@@ -1,4 +1,4 @@
-"""The rows of an outlook and of a cluster's payers, for pages and terminals alike."""
+"""Formats the table rows of a cluster's outlook and income sources, for pages and commands."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
-    """One row for each figure: its name, and its value in each case."""
+    """Format an outlook as table rows. Maps each figure's name to its value in each case."""
 
     def month(number: int | None, otherwise: str) -> str:
         return f"month {number}" if number else otherwise
@@ -45,7 +45,7 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
 
 
 def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
-    """Name, value and explanation of each figure."""
+    """Format a cluster's income sources as rows of (name, value, explanation)."""
     income, until, unpaid = found.income, found.contracted_until, found.income.unpaid_gpu_seconds
 
     related = percent(income.related_usd6, income.total_usd6 or 1, decimals=1)

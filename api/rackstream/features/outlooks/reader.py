@@ -1,7 +1,7 @@
-"""Reads the figures from which a cluster's outlook starts.
+"""Builds a cluster's outlook (its expected return) from figures on chain.
 
-A live cluster starts from its last 30 days and its debt. Before that, the issuer's forecast is all
-there is.
+A live cluster's outlook is based on its last 30 days and its debt. Before that, it is based on the
+issuer's forecast.
 """
 
 from __future__ import annotations
@@ -64,12 +64,12 @@ class OutlookReader:
         self._notices, self._trades, self._leases = notices, trades, leases
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Prospects:
-        """Read a cluster's prospects. They can be as old as `PayerReader` allows."""
+        """Read a cluster's outlook and income sources. The result may come from a cache."""
         payers = await self._notices.payers.read(reading, cluster_id)
         return await self._read(payers, cluster_id)
 
     async def find(self, reading: BlockReader, cluster_id: ClusterId) -> Prospects | None:
-        """Read prospects for a page; None while payments are loading or a contract is broken."""
+        """Like `read`, but return None while payments are loading or if a contract is broken."""
         payers = await self._notices.payers.find(reading, cluster_id)
         return await unless_broken(self._read(payers, cluster_id), cluster_id) if payers else None
 
@@ -137,7 +137,7 @@ async def read_prospects(
 
 
 def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:
-    """The cluster's debts, including what the loans have yet to lend for the hardware."""
+    """Yield the cluster's debts, including loan money still to be borrowed for the hardware."""
     financing, undrawn = loans.financing, loans.undrawn_usd6
     if awaits_gpus:
         undrawn = loans.hardware.price_paid_usd6 - financing.shares_sold_usd6 - financing.lent_usd6

@@ -1,4 +1,4 @@
-"""REST routes of outlooks and payers, and the section that pages show of them."""
+"""The REST routes for a cluster's outlook and income sources, and the pages' outlook section."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class OutlookSection:
 async def outlook_section(
     request: Request, reading: BlockReader, cluster_id: int
 ) -> OutlookSection | None:
-    """The outlook section of a page, always with three cases; None while payments are loading."""
+    """Build a page's outlook section from the visitor's query. None while payments are loading."""
     found = await site_of(request).get(OutlookReader).find(reading, reading.known(cluster_id))
     if found is None:
         return None
@@ -91,7 +91,8 @@ async def get_outlook(
     resale: Annotated[str, Query(description="Dollars a GPU, after the last month.")] = "",
     change: Annotated[str, Query(alias="rentChange", description="Per cent a year.")] = "",
 ) -> Response:
-    """Three cases: rents stay flat, or fall by 10 % or 20 % a year. `rentChange` gives one case."""
+    """Returns the expected return in three cases: rents stay flat, or fall by 10 % or 20 % a year.
+    With `rentChange`, it returns only that case."""
     found = await _read(request, cluster_id)
     outlook = found.outlook.assuming(
         price=price, rent=rent, utilisation=utilisation, resale=resale, rent_change=change
@@ -101,5 +102,6 @@ async def get_outlook(
 
 @routes.api("/v1/clusters/{id}/payers", PayersAnswer, "Get a cluster's income sources", 404)
 async def get_payers(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """The income of the last 30 days by its source, set against the GPUs' work, and the offices."""
+    """Returns the last 30 days' income by source, compared with the GPUs' work. Also lists who
+    holds the cluster's offices."""
     return answer(request, payers_answer(await _read(request, cluster_id)))

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 class OutlookMonth(Model):
-    """A month of the whole cluster. The last one includes the resale, and releases the reserve."""
+    """One month of the cluster's projected cash flow. The last month includes the hardware's resale
+    and the payout of the reserve."""
 
     income_usd6: BigInteger
     operator_usd6: BigInteger
@@ -27,7 +28,8 @@ class OutlookMonth(Model):
 
 
 class OutlookCase(Model):
-    """The result if rents change by `rentChangeBps` a year. Months count from 1; null is never."""
+    """The projected return if rents change by `rentChangeBps` a year. Months count from 1, and a
+    null month means never."""
 
     rent_change_bps: int
     return_bps: int = Field(description="The internal rate of return a year.")
@@ -42,7 +44,8 @@ class OutlookCase(Model):
 
 
 class OutlookAnswer(Model):
-    """A calculation, not advice or a promise. If `cases` is empty, `missing` says why."""
+    """A share's expected return. It is a calculation, not advice or a promise. If `cases` is empty,
+    `missing` says why."""
 
     block: AnswerBlock | None = Field(description="Null for a cluster's file.")
     basis: Basis = Field(description="The source of the rent and the hours sold.")
@@ -59,7 +62,8 @@ class OutlookAnswer(Model):
 
 
 class PayersAnswer(Model):
-    """The income of the last `hours`, 720 at most. Its three kinds include related parties."""
+    """A cluster's income by source in the last `hours` (720 at most). The totals for inference,
+    leases and outside income include related parties."""
 
     block: AnswerBlock
     hours: int

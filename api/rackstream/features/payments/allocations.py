@@ -1,4 +1,4 @@
-"""A cluster's parts of the payments that gateways collected."""
+"""Reads and tabulates the inference income that gateways have paid to a cluster."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True)
 class Allocation:
-    """`income_usd6` excludes the platform's fee and model royalties. `at` is a Unix second."""
+    """One payment from a gateway to a cluster. `income_usd6` excludes the fee and royalties."""
 
     at: int
     gateway: Address
@@ -30,7 +30,7 @@ class Allocation:
 
 
 async def read_allocations(platform: Platform, cluster_id: int, limit: int) -> list[Allocation]:
-    """A cluster's last payments for inference, newest first. Raises UnknownCluster."""
+    """Read a cluster's last `limit` inference payments, newest first. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     payments = platform.get(InferencePayments)
     events = payments.newest_first(
@@ -55,8 +55,8 @@ async def read_allocations(platform: Platform, cluster_id: int, limit: int) -> l
 
 
 async def _royalty_of(payments: InferencePayments, allocated: DecodedEvent) -> int:
-    """The model royalties in an allocation: the RoyaltyAllocated events between the cluster's
-    previous allocation in the same transaction and this one."""
+    """Sum the model royalties of one allocation. They are the RoyaltyAllocated events that directly
+    precede it in its transaction."""
     royalty = 0
     for event in payments.decode_logs((await payments.client.receipt_of(allocated.log)).logs):
         if event.position >= allocated.position:

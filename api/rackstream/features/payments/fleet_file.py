@@ -20,7 +20,7 @@ _KEPT: Final = ("gpus", "apiKeyFile", "templateTokens")
 
 
 def server_url(url: str) -> str:
-    """A server's URL without `/v1`, as the fleet file has it. Raises Malformed."""
+    """Normalise a server's URL by removing a trailing `/v1`. Raises Malformed."""
     if not url.startswith(("http://", "https://")):
         raise Malformed("url", host_of(url), "a URL that begins with http:// or https://")
     return url.rstrip("/").removesuffix("/v1")
@@ -28,9 +28,10 @@ def server_url(url: str) -> str:
 
 @dataclass(frozen=True)
 class Server:
-    """A cluster's inference server. `models` maps public model names to the server's names.
+    """An inference server's entry in a fleet file.
 
-    `gpus` has its GPUs' UUIDs. `template_tokens` is the most that it may add to a prompt.
+    `models` maps public model names to the server's own names. `gpus` has its GPUs' UUIDs.
+    `template_tokens` is the maximum number of tokens that the server adds to a prompt.
     """
 
     cluster_id: int
@@ -53,10 +54,10 @@ class Server:
 
 
 def put_quote(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
-    """Write a quote, and optionally a server, to the fleet file.
+    """Write a signed price quote, and optionally a server, to the fleet file.
 
-    They replace the cluster's quote for the same model and its server with the same URL. The server
-    keeps its other models and its API key, and its GPUs and template size unless others are named.
+    The quote replaces the cluster's earlier one for the same model. A server with the same URL is
+    updated: it keeps its other models, and any settings that `server` does not give.
     """
     content = _content(fleet)
     place = (signed.quote.cluster_id, signed.quote.model)
@@ -79,14 +80,14 @@ def put_quote(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
 
 
 def read_quotes(fleet: Path) -> list[SignedQuote]:
-    """The quotes in a fleet file; none if it is missing. Raises InvalidInput."""
+    """Read the price quotes in a fleet file, if it exists. Raises InvalidInput."""
     return [SignedQuote.from_json(entry) for entry in _content(fleet)["quotes"]]
 
 
 def put_all(
     fleet: Path, quotes: Iterable[SignedQuote], upstreams: Iterable[Mapping[str, Any]]
 ) -> None:
-    """Replace all quotes and servers of the fleet file. Statements stay."""
+    """Replace all quotes and servers in the fleet file. Model owners' statements are kept."""
     entries = {"quotes": [signed.to_json() for signed in quotes], "upstreams": list(upstreams)}
     _write(fleet, {**_content(fleet), **entries})
 

@@ -23,7 +23,7 @@ _MAX_ANSWER_BYTES: Final = 16 * 1024 * 1024
 
 
 class ModelPrice(BaseModel):
-    """A cluster's prices, in 10⁻⁶ dollars per million tokens."""
+    """A cluster's prices for one model, in micro-dollars per million tokens."""
 
     cluster_id: int = Field(alias="clusterId")
     input_usd6: int = Field(alias="inputPrice", ge=0)
@@ -51,14 +51,14 @@ class _Readiness(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Catalogue:
-    """The account that collects for the gateway, and its models."""
+    """A gateway's payment account, and the models that it sells."""
 
     account: Address
     models: list[ListedModel]
 
 
 class GatewayReader:
-    """Reads the gateway at `url`. All methods raise GatewayUnavailable."""
+    """An HTTP client for a gateway's models and receipts. Methods raise GatewayUnavailable."""
 
     def __init__(self, url: str) -> None:
         self.url = url.rstrip("/")
@@ -72,19 +72,18 @@ class GatewayReader:
         return await self._catalogue.get()
 
     async def receipt(self, receipt_id: str) -> bytes:
-        """A receipt as JSON, not verified. Raises Malformed or NotFound."""
+        """Fetch a receipt's JSON, without verifying it. Raises Malformed or NotFound."""
         receipt_id = parse_receipt_id(receipt_id).hex()
         if (found := await self.get(f"/v1/receipts/{receipt_id}")) is None:
             raise NotFound(f"the gateway has no receipt {receipt_id}", value=receipt_id)
         return found
 
     async def statement(self, model: str) -> bytes | None:
-        """The statement of a model's owner as JSON, not verified; None if there is none."""
+        """Fetch a model owner's statement as JSON, without verifying it. None if it has none."""
         return await self.get(f"/v1/models/{quote(model, safe='')}/statement")
 
     async def get(self, path: str, also: int = httpx.codes.OK) -> bytes | None:
-        """GET `path` and return the body; None for 404. Accepts only status 200 and status
-        `also`."""
+        """GET `path` and return the body, or None for 404. `also` is a second accepted status."""
         body = bytearray()
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS), self._http.stream("GET", path) as answer:

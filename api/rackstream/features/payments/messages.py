@@ -1,4 +1,4 @@
-"""Balances, models, quotes, forwarded payments and the contracts' errors in words."""
+"""User-facing sentences about balances, models, quotes, stuck payments and contract errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Asks a running model server what it serves.
+"""Discovers a running model server's models, context lengths and capacity.
 
 OpenAI's protocol lists only the models' names. Each server reports the rest in its own way:
 
@@ -10,8 +10,8 @@ OpenAI's protocol lists only the models' names. Each server reports the rest in 
 | llama.cpp | `/props`: `n_ctx` | `/props`: `total_slots` |
 | Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | - |
 
-Ollama also reports a model's kind and system prompt. The others get requests for one token, so
-that nothing has to be guessed from a name. Ollama gets none, since they would load every model.
+Ollama also reports a model's kind and system prompt. Other servers are probed with one-token
+requests to find these. Ollama is never probed, because that would load every model.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ from rackstream.features.payments.fleet_file import DEFAULT_SLOTS, Server, serve
 from rackstream.redaction import host_of
 
 Ask = Callable[[str, bytes | None], Awaitable[tuple[int, object]]]
-"""Sends GET to a path of the server, or POST if there is a body. Returns the status and the JSON
-content. Raises UpstreamUnavailable."""
+"""A function that sends a GET request to a server's path, or POST if there is a body. It returns
+the status and the parsed JSON, or raises UpstreamUnavailable."""
 
 _TIMEOUT: Final = httpx.Timeout(60.0, connect=5.0)
 
@@ -47,8 +47,8 @@ _TOOL: Final = {"type": "function", "function": {"name": "f", "description": "",
 
 
 class Software(StrEnum):
-    """The kind of server, which decides how to read facts outside OpenAI's protocol. SGLang and
-    `ngram` follow vLLM."""
+    """The server's software, which determines how its limits are read. SGLang and `ngram` count as
+    vLLM."""
 
     VLLM = "vLLM"
     TGI = "TGI"
@@ -236,7 +236,7 @@ async def _ollama_report(ask: Ask, model: str) -> Report | None:
 
 
 def probe(kind: Kind, model: str, **more: object) -> tuple[str, bytes]:
-    """The path and body of the smallest request that a working model of this kind answers."""
+    """Build the path and body of a minimal request to test a chat or embedding model."""
     if kind is Kind.EMBEDDING:
         return "/v1/embeddings", json.dumps({"model": model, "input": "a"}).encode()
     chat = {"model": model, "messages": [{"role": "user", "content": "a"}], "max_tokens": 1}
@@ -271,17 +271,17 @@ async def _content(ask: Ask, path: str, question: object = None) -> object:
 
 
 def field(answer: object, name: str) -> object:
-    """A field of a JSON object; None if it has none, or is no object."""
+    """Return a field of a JSON object. None if it is missing or `answer` is not an object."""
     return answer.get(name) if isinstance(answer, Mapping) else None
 
 
 def entries(answer: object, name: str) -> list[object]:
-    """A list in a JSON object; empty if it has none."""
+    """Return a list field of a JSON object, or an empty list if it is missing or invalid."""
     found = field(answer, name)
     return found if isinstance(found, list) else []
 
 
 def number(answer: object, name: str) -> int | None:
-    """A positive count in a JSON object; None if it has none."""
+    """Return a positive integer field of a JSON object, or None if it is missing or invalid."""
     found = field(answer, name)
     return found if type(found) is int and 0 < found <= _MAX_NUMBER else None

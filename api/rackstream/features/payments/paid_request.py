@@ -1,7 +1,7 @@
-"""One request's payment, for its page: where the dollars are, and what the model's owner states.
+"""Builds the page that shows where the payment for one inference request went.
 
-Receipt and statement are signed, so their source need not be trusted. The trace is the same as in
-`GET /v1/receipts/{id}/trace` (`audit/payment_tracer.py`).
+Receipt and model statement are signed, so their source need not be trusted. The trace is the same
+as in `GET /v1/receipts/{id}/trace` (`audit/payment_tracer.py`).
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _MAX_WAITING: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """The account that views the page, with its part of all the cluster's shares."""
+    """The account that views the page, the cluster shares that it holds, and their total supply."""
 
     address: Address
     shares: int
@@ -50,7 +50,7 @@ class Visitor:
 
 @dataclass(frozen=True, slots=True)
 class PaidRequest:
-    """A request's payment at `block`. `statement` is the model owner's statement, if known."""
+    """The trace of one request's payment at `block`, with the model owner's statement if known."""
 
     block: Block
     trace: PaymentTrace
@@ -66,7 +66,7 @@ class PaidRequest:
 
     @property
     def is_moving(self) -> bool:
-        """Whether the payment will move on within minutes, provided that the services run."""
+        """Whether part of the payment is still in transit, and should move again within minutes."""
         has_stream = self.total([Place.STREAMING]) and not self.total([Place.HOLDER])
         return bool(has_stream or self.total([*RECIPIENTS["underway"], Place.WAITING]))
 
@@ -89,7 +89,7 @@ class PaidRequest:
 
     @property
     def listed(self) -> tuple[list[Part], list[Part]]:
-        """Split the payment's parts into those listed singly and those summed (small holders)."""
+        """The payment's parts in two lists: those to show singly, and small holders to sum up."""
         holders = [part for part in self.trace.parts if part.place is Place.HOLDER]
         holders.sort(key=lambda part: (self.is_visitors(part), part.amount), reverse=True)
         others = [part for part in self.trace.parts if part.place is not Place.HOLDER]
@@ -97,7 +97,7 @@ class PaidRequest:
 
 
 class ReceiptReader:
-    """Checks receipts and statements, and traces payments. A trace takes many calls to the node."""
+    """Verifies receipts and traces their payments, one at a time: a trace takes many RPC calls."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform

@@ -1,5 +1,5 @@
-"""Plans for balances, session keys, models and stuck payments, and the messages that operators and
-model owners sign."""
+"""Plans transactions for inference balances, session keys, models and stuck payments. It also
+builds the price quotes and model statements that operators and model owners sign."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _STATED: Final = {"files", "revision", "licence", "trainingData", "evaluations"}
 async def deposit(
     platform: Platform, sender: Address, usd6: int, payer: Address | None = None
 ) -> Plan:
-    """Add the sender's stablecoin to the balance of `payer`; by default to its own."""
+    """Plan a deposit to the inference balance of `payer`, by default the sender."""
     payments, payer = platform.get(InferencePayments), payer or sender
     whose = "your balance" if payer == sender else f"the balance of {payer}"
     gift = f"The money then belongs to {payer}. You cannot take it back."
@@ -50,7 +50,7 @@ async def deposit(
 
 
 async def request_withdrawal(platform: Platform, sender: Address, usd6: int) -> Plan:
-    """Request a withdrawal in place of any earlier request; 0 cancels it."""
+    """Plan a withdrawal request. It replaces any earlier one, and an amount of 0 cancels that."""
     payments = platform.get(InferencePayments)
     if not usd6:
         return Plan.of(payments.step("requestWithdrawal", 0, text="Cancel your withdrawal."))
@@ -74,7 +74,7 @@ async def _withdrawal_rule(payments: InferencePayments) -> str:
 
 
 async def release_locks(platform: Platform, sender: Address, payer: Address | None = None) -> Plan:
-    """Return the unspent part of a payer's expired locks to its balance. Anybody can send this."""
+    """Plan to return the unspent part of a payer's expired locks to its balance."""
     payments, payer, now = platform.get(InferencePayments), payer or sender, await platform.now()
     steps = [
         payments.step(
@@ -93,7 +93,8 @@ async def release_locks(platform: Platform, sender: Address, payer: Address | No
 async def authorise(
     platform: Platform, sender: Address, key: Address, gateway: Address, limit_usd6: int, until: int
 ) -> Plan:
-    """Let a session key spend the sender's balance at one gateway, in place of earlier terms."""
+    """Plan to let a session key spend the sender's balance at one gateway. This replaces the key's
+    earlier limit and expiry."""
     payments = platform.get(InferencePayments)
     terms = [f"Anybody with this key can spend up to {price(limit_usd6)} until {utc(until)}."]
     if spent := (await payments.channel(sender, key, gateway)).collected_usd6:
@@ -107,7 +108,8 @@ async def authorise(
 async def open_session(
     platform: Platform, sender: Address, key: Address, gateway: Address, limit_usd6: int, until: int
 ) -> Plan:
-    """Top up the sender's balance to the limit, then authorise the key."""
+    """Plan the next step of opening a session: top up the balance if it is below the limit, and
+    otherwise authorise the key."""
     session = await authorise(platform, sender, key, gateway, limit_usd6, until)
     account = await platform.get(InferencePayments).account(sender)
     missing_usd6 = limit_usd6 + account.requested_usd6 - account.balance_usd6
@@ -118,8 +120,8 @@ async def open_session(
 
 
 async def revoke(platform: Platform, sender: Address, key: Address, gateway: Address) -> Plan:
-    """Revoke a session key. An unknown key is not refused: revoking it voids the signed
-    authorisations that nobody has submitted yet."""
+    """Plan to revoke a session key. A key that is not on chain is accepted too, because revoking it
+    voids signed authorisations that nobody has submitted yet."""
     payments = platform.get(InferencePayments)
     channel = await payments.channel(sender, key, gateway)
     terms = []
@@ -145,7 +147,7 @@ async def register_model(
     pay_to: Address | None = None,
     weights: bytes = ZERO_DIGEST,
 ) -> Plan:
-    """Register a model of the sender, who also receives its royalties by default."""
+    """Plan to register a model that the sender owns. By default the sender gets its royalties."""
     pay_to = pay_to or sender
     text = f"Register the model {name!r}, with a royalty of {royalty(royalty_bps)} for {pay_to}."
     registry = platform.contract("ModelRegistry")
@@ -162,7 +164,7 @@ async def set_royalty(
     royalty_bps: int | None = None,
     pay_to: Address | None = None,
 ) -> Plan:
-    """Change the royalty of the sender's model, its payee, or both. Raises NotFound."""
+    """Plan to change a model's royalty, its payee, or both. Raises NotFound."""
     model, registry = await read_model(platform, sender, name), platform.contract("ModelRegistry")
     steps, terms = [], []
     # Sending an announced increase again would restart its notice period.
@@ -180,7 +182,7 @@ async def set_royalty(
 
 
 async def pay_royalties(platform: Platform, sender: Address, pay_to: Address) -> Plan:
-    """Pay an account the royalties of all its models. Anybody can send this."""
+    """Plan to pay an account the royalties of all its models. Anybody can send this."""
     payments = platform.get(InferencePayments)
     owed = await payments.royalty_owed_usd6(pay_to)
     step = payments.step("payRoyalty", pay_to, text=f"Pay {price(owed)} of royalties to {pay_to}.")
@@ -188,22 +190,22 @@ async def pay_royalties(platform: Platform, sender: Address, pay_to: Address) ->
 
 
 def forwarding(platform: Platform, payment: StuckPayment) -> Step:
-    """The step that forwards a stuck payment. Anybody can send it."""
+    """Build the step that forwards a stuck payment to its recipient."""
     text = f"Forward {price(payment.amount_usd6)} ({payment.place})."
     return platform.contract(payment.contract).step(payment.function, *payment.arguments, text=text)
 
 
 def sweep(platform: Platform, found: Iterable[Sweep]) -> Plan:
-    """Forward the stuck payments that have no obstacle. One failure does not stop the others."""
+    """Plan to forward all stuck payments that can move now. One failure does not stop the rest."""
     steps = [forwarding(platform, stuck.payment) for stuck in found if stuck.obstacle is None]
     return Plan(steps, is_independent=True)
 
 
 async def quote_message(platform: Platform, operator: Address, quote: Quote) -> TypedMessage:
-    """The message with which an operator signs its prices.
+    """Build the EIP-712 message that an operator signs to quote its prices.
 
-    Raises UnknownCluster, Conflict for another account than the operator, or NotFound if the owner
-    that the quote names has not registered the model.
+    Raises UnknownCluster, Conflict if `operator` does not operate the cluster, or NotFound if the
+    named model owner has not registered the model.
     """
     await platform.cluster(quote.cluster_id)
     if not await platform.authority.is_operator(operator, quote.cluster_id):

@@ -1,7 +1,4 @@
-"""Customers' balances, registered models, stuck payments and traces.
-
-Amounts are in 10⁻⁶ dollars, times in Unix seconds.
-"""
+"""Reads customers' inference balances, registered models and stuck payments."""
 
 from __future__ import annotations
 
@@ -93,9 +90,9 @@ async def read_balance(platform: Platform, payer: Address) -> Balance:
 
 
 async def read_sessions(platform: Platform, payer: Address) -> list[Session]:
-    """The current state of every key that the payer ever authorised, newest first.
+    """Read the current state of every session key that the payer ever authorised, newest first.
 
-    The payer's own key is listed for each gateway that locked money with its signature.
+    The payer's own address is listed too, for each gateway that locked money with its signature.
     """
     payments = platform.get(InferencePayments)
     events = payments.newest_first(
@@ -140,7 +137,7 @@ async def read_royalties(platform: Platform, model: RegisteredModel) -> Royaltie
 
 
 def statement_domain(platform: Platform) -> Eip712Domain:
-    """The domain in which owners sign statements about their models."""
+    """Return the EIP-712 domain in which owners sign statements about their models."""
     return model_domain(platform.chain_id, platform.deployment.address_of("ModelRegistry"))
 
 
@@ -152,7 +149,7 @@ async def trace_payment(platform: Platform, proven: ProvenReceipt) -> PaymentTra
 async def find_stuck(
     platform: Platform, cluster_id: int, gateways: Sequence[Address] = (), min_usd6: int = 1
 ) -> list[Sweep]:
-    """A cluster's stuck payments of at least `min_usd6`. Raises UnknownCluster."""
+    """Find payments of `min_usd6` or more that never reached a cluster. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     finder = StuckPaymentFinder(platform)
     await finder.follow((await platform.client.block()).number)

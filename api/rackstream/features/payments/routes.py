@@ -1,4 +1,4 @@
-"""Pages and wallet routes of inference: the chat, balances and API keys, one request's dollars."""
+"""Pages and wallet routes for inference: the chat, balances, API keys and receipts."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ async def connect_for_keys_page(request: Request) -> Response:
 
 @routes.page("/portfolio/{address}/keys")
 async def keys_page(request: Request, address: str) -> Response:
-    """An account's balance for inference and its valid keys, at the newest block."""
+    """Show an account's inference balance and its valid API keys."""
     site, payer = site_of(request), parse_address(address, "address")
     async with site.get(BalanceTurns).take():
         block = await site.platform.client.block()
@@ -98,8 +98,8 @@ async def keys_page(request: Request, address: str) -> Response:
 
 @routes.wallets.post("/new-key")
 async def post_new_key(address: str) -> Response:
-    """A random API key, which is neither stored nor logged. It is worthless until the account
-    authorises its address `key`."""
+    """Generate a random API key, which is neither stored nor logged. It cannot spend anything until
+    the account authorises it."""
     key = ApiKey(parse_address(address, "address"), secrets.token_bytes(32))
     return wallet_answer(key=key.signer.address, apiKey=key.text())
 

@@ -19,7 +19,7 @@ from rackstream.kit.cli.tables import numbers, table_of
 
 
 def trace_tables(trace: PaymentTrace) -> list[Table]:
-    """A trace as tables: the request, the events so far, and where the dollars are."""
+    """Build tables of a traced payment: the request, its events, and where the money is now."""
     receipt = trace.receipt
     facts = table_of(f"Request {receipt.id.hex()}", "property", "value")
     for name, value in (
@@ -56,7 +56,7 @@ def trace_tables(trace: PaymentTrace) -> list[Table]:
 
 
 def _transferred(trace: PaymentTrace) -> list[tuple[str, str]]:
-    """The x402 payment of a receipt; empty if it was paid by voucher."""
+    """Return the table rows about an x402 payment, or none for a payment by voucher."""
     transfer = trace.transfer
     if transfer is None:
         return []

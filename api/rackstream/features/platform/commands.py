@@ -20,7 +20,7 @@ dev = Noun("dev", "Tools for test networks and for work on the contracts.")
 
 @platform.reads("services")
 async def services(run: Run) -> None:
-    """List the signed URLs of the platform's reporters, gateways and pages for applying."""
+    """List the signed URLs of the platform's reporters, gateways and KYC application pages."""
     from rackstream.features.platform.joining import directory_of
 
     directory = directory_of(run.platform, run.connection)
@@ -45,7 +45,10 @@ async def services(run: Run) -> None:
     help="URL is this cluster's gateway. Default: it is your page for applying.",
 )
 async def announce(run: Run, url: str, cluster_id: int | None) -> None:
-    """Sign a URL, and publish it in the platform file. `rackstream apply` does this by itself."""
+    """Publish the signed URL of a gateway or a KYC application page in the platform file.
+
+    `rackstream apply` does this automatically.
+    """
     from rackstream.features.platform import joining
 
     directory = joining.directory_of(run.platform, run.connection)
@@ -96,7 +99,7 @@ async def say_pauses(run: Run) -> None:
 @click.option("--to", "wallet", type=Wallet(), required=True, help="Wallet that receives them.")
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="The amount.")
 async def mint(run: Run, wallet: Address, usd6: int) -> None:
-    """Give a wallet test dollars, where they are the stablecoin."""
+    """Give a wallet test dollars. This works only on a platform that uses them."""
     from rackstream.features.platform import plans
     from rackstream.formatting import price
 

@@ -1,4 +1,4 @@
-"""Finds a platform's services by its address, and shows who controls it before anybody joins."""
+"""Finds a platform's services from its URL, and shows a new user who controls the platform."""
 
 from __future__ import annotations
 
@@ -17,15 +17,14 @@ from rackstream.kit.cli.run import Run
 
 
 def directory_of(platform: Platform, connection: Connection) -> Directory:
-    """The directory of the platform's services. Without a platform file, it has only stored
-    URLs."""
+    """Return the platform's service directory. Without a platform file it has only stored URLs."""
     url = connection.deployments
     is_file = "://" in url and url.endswith(PATH)
     return Directory(platform.client, platform.oracle.address, url if is_file else None)
 
 
 async def join(connection: Connection, say: Callable[[str], None], *, asks: bool) -> str | None:
-    """Verify the record, show the admins, and ask to confirm. Returns the admission page's URL."""
+    """Verify the platform, show its admins, and ask to confirm. Returns the KYC page's URL."""
     platform = await open_platform(connection, "sources", say)
     try:
         admins = await members_of(platform, ADMIN_ROLE)
@@ -52,7 +51,7 @@ async def reporter_urls(connection: Connection, say: Callable[[str], None]) -> l
 async def announce(
     run: Run, directory: Directory, service: Service, url: str, cluster_id: int = 0
 ) -> Announcement:
-    """Sign a URL with the command's account, unless it is already current. Raises NotAuthorised."""
+    """Sign an announcement of a service's URL, unless one is current. Raises NotAuthorised."""
     url = parse_public_url(url, run.platform.chain_id)
 
     async def sign(message: TypedMessage) -> bytes:

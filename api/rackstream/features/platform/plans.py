@@ -1,4 +1,4 @@
-"""Pausing incoming money, and minting test dollars."""
+"""Plans pauses of incoming money, and the minting of test dollars."""
 
 from __future__ import annotations
 
@@ -23,10 +23,7 @@ _PAUSE_TERMS: Final = (
 
 
 async def pause(platform: Platform, guardian: Address, seconds: int) -> Plan:
-    """Pause income and deposits. A contract that is already paused keeps its end time.
-
-    If one contract refuses, the other one is still paused.
-    """
+    """Plan to pause income and deposits. A contract that is already paused keeps its end time."""
     steps = [
         platform.contract(entrance.contract).step(
             "pauseInflow", seconds, text=f"Pause {entrance.name} for {duration(seconds)}."
@@ -50,13 +47,13 @@ async def resume(platform: Platform, guardian: Address) -> Plan:
 
 
 async def mint(platform: Platform, minter: Address, wallet: Address, usd6: int) -> Plan:
-    """Give a wallet test dollars. Raises DeploymentError if the stablecoin is a real one."""
+    """Plan to give a wallet test dollars. Raises DeploymentError if the stablecoin is real."""
     text = f"Mint {price(usd6)} in test dollars to {wallet}."
     return Plan.of(_test_usd(platform).step("mint", wallet, usd6, text=text))
 
 
 async def make_minter(platform: Platform, owner: Address, minter: Address, usd6: int) -> Plan:
-    """Set how many test dollars an account can mint. Raises DeploymentError for real dollars."""
+    """Plan to let an account mint test dollars. Raises DeploymentError for a real stablecoin."""
     text = f"Let {minter} mint {price(usd6)} in test dollars."
     return Plan.of(_test_usd(platform).step("configureMinter", minter, usd6, text=text))
 

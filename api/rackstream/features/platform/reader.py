@@ -1,4 +1,4 @@
-"""The platform's pauses, and who holds which role."""
+"""Reads which of the platform's contracts are paused, and who holds each role."""
 
 from __future__ import annotations
 
@@ -33,10 +33,7 @@ async def read_pauses(platform: Platform) -> list[Entrance]:
 
 
 async def holders_by_role(platform: Platform, role: int | None = None) -> dict[int, list[Address]]:
-    """The current holders of each role, or of one, the newest first.
-
-    Candidates come from events, and are checked on chain.
-    """
+    """Map each role, or only `role`, to its current holders, the newest first."""
     authority = platform.authority
     grants = {
         (event.fields["roleId"], event.fields["account"]): None

@@ -81,8 +81,8 @@ def require_test_network(chain_id: int, advice: str) -> None:
 
 
 async def choose_stablecoin(platform: Platform, named: Address | None, test_dollar: bool) -> None:
-    """Put the named stablecoin into the deployment, which is saved with its first contract. Without
-    a stablecoin, `deploy` creates TestUsd. Raises DeploymentError if the choice is not allowed."""
+    """Validate the chosen stablecoin and set it in the deployment record. If there is none,
+    `deploy` creates a test dollar. Raises DeploymentError if the choice is not allowed."""
     deployment, chain_id = platform.deployment, platform.chain_id
     recorded = deployment.stablecoin
     if named is not None:
@@ -151,7 +151,7 @@ async def deploy(
 
 
 def missing_contracts(platform: Platform) -> list[str]:
-    """The contracts that the record lacks, in the order of deployment."""
+    """List the contracts that are not deployed yet, in the order of deployment."""
     deployment = platform.deployment
     present = {*PER_CLUSTER, *deployment.singletons}
     if deployment.stablecoin is not None:
@@ -174,17 +174,17 @@ def creation(platform: Platform, name: str, deployer: Address, treasury: Address
 
 
 async def has_roles(platform: Platform) -> bool:
-    """Whether the first roles were granted. One transaction grants them all."""
+    """Whether the deployment's initial roles have been granted."""
     if not platform.deployment.find("ClusterRegistry"):
         return False
     return await platform.authority.has_role(roles.CLUSTER_REGISTRY_ROLE, platform.registry.address)
 
 
 async def notice_for_offering(platform: Platform, registrar: Address) -> Step | None:
-    """The admin's step that an older deployment needs before it gets an Offering, or None.
+    """Build the step that makes the registrar give notice before replacing an issuer.
 
-    The step forces the registrar to announce a new issuer in advance. Otherwise the registrar could
-    replace a Vehicle before investors can react.
+    An older platform needs it before its Offering is deployed. Otherwise the registrar could
+    replace a Vehicle before investors can react. Returns None if it is not needed.
     """
     if OFFERING not in missing_contracts(platform) or not await has_roles(platform):
         return None
@@ -206,7 +206,7 @@ def _terms(platform: Platform, holders: RoleHolders, dispute_window_seconds: int
 
 
 async def _role_calls(platform: Platform, holders: RoleHolders, window_seconds: int) -> list[bytes]:
-    """The Authority's calls that set all missing roles."""
+    """Encode the calls to the Authority that set all missing roles."""
     calls, grants = [], []
     if window_seconds and not await has_roles(platform):
         # The admin can set the window only until the function is assigned to a role.
@@ -234,7 +234,7 @@ async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:
 
 
 async def _function_calls(platform: Platform, name: str, needed: Mapping[str, int]) -> list[bytes]:
-    """The calls that assign the missing roles to a contract's functions."""
+    """Encode the calls that restrict a contract's functions to their roles, where not done yet."""
     authority, address = platform.authority, platform.deployment.address_of(name)
     # A function's role can be set only once, so also set those that default to the admin.
     missing, is_new = defaultdict(list), not await has_roles(platform)

@@ -61,10 +61,10 @@ class Due:
 
 @dataclass(frozen=True)
 class AccountReading:
-    """An account at a block.
+    """Everything that an account holds or is owed at one block.
 
     Attributes:
-        borrowed: The loans against shares of all its investor's wallets, also repaid ones.
+        borrowed: The share loans taken by any wallet of the same investor, including repaid ones.
         lent: The open loans that it gave against shares.
         sales: The Auctions in which it has ever bid.
         proceeds_usd6: By retired cluster, its part of the proceeds, claimed or not.
@@ -98,7 +98,7 @@ class AccountReading:
 
 
 class AccountReader:
-    """Reads each account once for a block. Pages share its readers.
+    """Reads everything that an account holds. Its attributes are cached readers that pages share.
 
     Its methods raise the errors of `ChainClient.request`, or Busy if too many accounts are read.
     """
@@ -160,7 +160,7 @@ class AccountReader:
 
     @cached()
     async def entries(self, block: Block, owner: Address) -> list[ledger.LedgerEntry]:
-        """The account's ledger, oldest first."""
+        """List the account's trades, subscriptions, refunds and loans to clusters, oldest first."""
         trades, loans, financing = await asyncio.gather(
             self.trades.book(block), self.share_loans.book(block), self._invested(block, owner)
         )
@@ -207,7 +207,7 @@ class AccountReader:
     async def _share_loans(
         self, reading: BlockReader, owner: Address
     ) -> tuple[list[LoanPosition], list[LoanPosition]]:
-        """The loans that the account's investor took, and the open loans that the account made."""
+        """Read the account's loans against shares: those it borrowed, and the open ones it lent."""
         block, cache = reading.block, self.share_loans
         book = await cache.book(block)
         # The wallet's own loans are known from events. Prefetch them and their clusters while the
@@ -250,7 +250,7 @@ class AccountReader:
 
 
 def _own(loans: Sequence[LoanPosition], owner: Address) -> list[LoanPosition]:
-    """The loans of this wallet, and of the lost wallets that it replaces."""
+    """Filter the loans down to those of `owner`, and of the lost wallets that it replaces."""
     return [loan for loan in loans if (loan.holder or loan.history.id.borrower) == owner]
 
 

@@ -30,7 +30,7 @@ _ROUNDS: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class Seller:
-    """The shares that a wallet can deliver, and those of all wallets of its investor."""
+    """A seller: the shares that its wallet can deliver, and its holding in all its wallets."""
 
     funds: int
     holding: int
@@ -39,7 +39,7 @@ class Seller:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSupply:
-    """A cluster's offers, the cheapest first, and its limits for a buyer who has `held` shares."""
+    """A cluster's sell offers, cheapest first, and its holding limits. The buyer has `held`."""
 
     cluster: ClusterProfile
     offers: Sequence[CoveredOffer]
@@ -77,8 +77,8 @@ def allocate(
     cap_usd6: int,
     spent: Mapping[ClusterProfile, int],
 ) -> dict[ClusterProfile, list[Take]]:
-    """Choose the trades, by cluster. Together with the amounts already `spent`, they stay within
-    the budget and within the cap for each operator."""
+    """Choose the trades of a purchase, by cluster. Including the amounts already `spent`, they stay
+    within the budget, and within `cap_usd6` for each operator."""
     totals = Counter[tuple[str, object]]()
 
     def count(cluster: ClusterProfile, usd6: int) -> None:

@@ -42,9 +42,11 @@ async def plan_dues(
     cluster_ids: Collection[int] | None,
     seconds: float,
 ) -> Plan:
-    """Plan the payment of all dues in these clusters, or in all. Anybody can send it. The terms
-    list unpayable dues. Reading the account is limited to `seconds`, so that it cannot delay
-    income."""
+    """Plan to pay an account all that it is owed besides income. Anybody can send the plan.
+
+    `cluster_ids` is None for all clusters. If reading the account takes over `seconds`, the plan is
+    empty, so that a claim of income is not delayed.
+    """
     account = await in_time("dues", accounts.read(reading, owner), seconds)
     if account is None:
         return Plan(terms=["Only income is claimed: other payments cannot be read at the moment."])
@@ -86,7 +88,7 @@ def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, in
 def _decoded(
     logs: Sequence[Log], contract: str, name: str
 ) -> Iterator[tuple[bytes, Mapping[str, Any]]]:
-    """The transaction and the fields of each event with this name."""
+    """Yield the transaction hash and the fields of each event with this name."""
     event = contract_abi(contract).events[name]
     for log in logs:
         if log.topics[0] == event.topic:

@@ -87,7 +87,7 @@ async def view(
 @portfolio.reads("notices", has_account=True)
 @click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
 async def list_notices(run: Run, owner: Address | None) -> None:
-    """List what an address must know or do, the most urgent first. Default: your account."""
+    """List the warnings and deadlines for an address, most urgent first. Default: your account."""
     from rackstream.features.income.reader import newest_block
     from rackstream.features.notices.schemas import notices_answer
     from rackstream.features.portfolios.reader import PortfolioReader
@@ -122,9 +122,9 @@ async def list_notices(run: Run, owner: Address | None) -> None:
     "--name", default="", help="Makes it a new purchase, if you bought this amount before."
 )
 async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name: str) -> None:
-    """Spread an amount across clusters, from the open offers.
+    """Buy shares of several clusters for one amount, from the open offers.
 
-    Run again with the same --dollars and --name, it buys only what is still missing.
+    If you run it again with the same --dollars and --name, it buys only what is still missing.
     """
     from rackstream.features.portfolios.plans import Purchase, PurchasePlanner
     from rackstream.features.portfolios.reader import PortfolioReader

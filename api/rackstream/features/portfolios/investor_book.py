@@ -1,4 +1,4 @@
-"""Tracks the clusters in which each account subscribed, lent or bid, to read only those."""
+"""Indexes the clusters in which each account subscribed, lent or bid, for fast portfolios."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""With more contracts than this, skip `client.follow`, to leave the client room for others."""
+"""Above this number of contracts, `client.follow` is not used, since its capacity is shared."""
 
 _Events = tuple[DecodedEvent, ...]
 
 _Lenders = Groups[Address, Address, _Events]
-"""For each account, the facilities whose vault shares it ever received, with its deposits."""
+"""Maps each account to the loans in which it ever held a part, and to its deposits there."""
 
 _Bidders = Groups[Address, Address, None]
-"""The Auctions in which each account ever bid."""
+"""Maps each account to the Auction contracts in which it ever bid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,9 +52,9 @@ class _Contracts(NamedTuple):
 
 @dataclass(frozen=True)
 class _Subscribers:
-    """Each subscriber's clusters with its events, and each cluster's facilities and Auction.
+    """An index of each subscriber's events by cluster, and of each cluster's loans and Auction.
 
-    A cluster borrows only after a subscription. By then, the registrar has checked its Vehicle.
+    A cluster is added at its first subscription, because the registrar has checked it by then.
     """
 
     clusters: Groups[Address, ClusterId, _Events] = field(default_factory=Groups)
@@ -91,7 +91,7 @@ class _EventsOfMany(FollowedEvents):
 
 
 class InvestorBook:
-    """Follows the events of an Offering, which was created in block `start`."""
+    """Indexes each account's subscriptions, loans and bids from events, from block `start` on."""
 
     def __init__(self, offering: Offering, start: int) -> None:
         self._offering = offering
@@ -105,7 +105,7 @@ class InvestorBook:
         self._known = _Subscribers()
 
     async def of(self, account: Address, block: int) -> Investments:
-        """An account's investments at a block. Raises Unavailable or ChainError."""
+        """Look up an account's investments at a block. Raises Unavailable or ChainError."""
         subscribers, known = await self._subscribers.at(block), self._transfers.contracts
         if subscribers is not self._known:
             self._known = subscribers
@@ -136,7 +136,7 @@ class InvestorBook:
         return book
 
     async def _contracts(self, cluster_id: ClusterId) -> _Contracts:
-        """A cluster's facilities and Auction, which never change. A broken Vehicle has none."""
+        """Read the addresses of a cluster's loans and Auction. A broken Vehicle yields none."""
         totals = await self._offering.totals_of(cluster_id)
         vehicle = Vehicle(self._offering.client, totals.vehicle)
         try:

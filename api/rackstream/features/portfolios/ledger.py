@@ -24,8 +24,8 @@ class EntryKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class LedgerEntry:
-    """A change of the account's shares (`units`) and dollars. Each is negative if the account gave
-    it. The units of a loan are its vault shares."""
+    """One transaction's change of an account's shares (`units`) and dollars. Outflows are negative.
+    For a loan, `units` are vault shares."""
 
     time: int
     cluster_id: ClusterId
@@ -45,7 +45,7 @@ def trade_entries(
 
 
 def collateral_entries(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
-    """Entries for the collateral that the account bought, and for its own that was sold."""
+    """Yield an entry for each sale of loan collateral in which `owner` was buyer or borrower."""
     for sale in book.sales.of(owner).values():
         fields, tx_hash = sale.event.fields, sale.event.log.tx_hash
         for party, kind, sign in ("buyer", EntryKind.PURCHASE, 1), ("borrower", EntryKind.SALE, -1):
@@ -57,7 +57,7 @@ def collateral_entries(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEn
 def financing_entry(
     event: DecodedEvent, time: int, cluster_id: ClusterId, price_usd6: int
 ) -> LedgerEntry:
-    """The entry for an event of `Investments.events`. `price_usd6` is the offering's price."""
+    """Convert a subscription, withdrawal, refund or loan deposit event into a ledger entry."""
     fields = event.fields
     shares = fields.get("shares", 0)
     match event.name:

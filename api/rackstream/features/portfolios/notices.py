@@ -166,9 +166,8 @@ class NoticePolls:
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
-    """Adapt vote notices to a holder. Drop those that the holder has acted on, and lower the
-    severity of those that need no action. In `pledged` clusters, add that collateral cannot
-    vote."""
+    """Adjust vote notices for one holder: drop or downgrade those that need no more action. For
+    `pledged` clusters, add that shares used as collateral cannot vote."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
@@ -223,7 +222,7 @@ def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notic
 
 
 def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
-    """Notices of called loans against shares, and of subscriptions that can still be withdrawn."""
+    """Yield notices of called share loans, and of subscriptions that can still be withdrawn."""
     for loan in account.borrowed:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
             (cluster_id, borrower), ends = loan.history.id, loan.stored.notice_ends_at
@@ -264,7 +263,7 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
 
 
 def _warn_money(account: AccountReading) -> Iterator[Notice]:
-    """Notices of the money that a claim would pay, except income that is still streaming."""
+    """Yield a notice for each cluster with claimable money. Ignores income that still streams."""
     waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
     for due in account.dues:
         waiting[due.cluster_id][due.kind] += due.usd6

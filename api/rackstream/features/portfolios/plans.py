@@ -49,12 +49,12 @@ _AVOIDED: Final = (Kind.DEFAULT, Kind.AUCTION, Kind.OBJECTION, Kind.FAILED_OFFER
 """Clusters with these notices are skipped: their book value says little about their return."""
 
 _MIN_LIFE_SECONDS: Final = 600
-"""The minimum remaining life of an offer, so that it does not expire while the buyer signs."""
+"""Offers that expire sooner than this are skipped, since the buyer needs time to sign."""
 
 
 @dataclass(frozen=True, slots=True)
 class Purchase:
-    """A buyer's request, identified by its amount and name. Raises TradeRefused."""
+    """A request to spread `budget_usd6` across clusters. Invalid values raise TradeRefused."""
 
     buyer: Address
     budget_usd6: int
@@ -82,7 +82,7 @@ class Purchase:
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """The trades that are left to make. `skipped` says why a cluster with offers has none."""
+    """The remaining trades of a purchase. `skipped` has the reason for each cluster left out."""
 
     purchase: Purchase
     block: Block
@@ -109,14 +109,13 @@ class Proposal:
 
     @property
     def sufficient_cap_percent(self) -> int | None:
-        """The cap per operator that would allow spending the whole amount, if it is higher."""
+        """The cap per operator needed to spend the whole budget; None if no higher cap helps."""
         operators = {cluster.operators for cluster in self.takes}
         cap = -(-100 // len(operators)) if operators else 0
         return cap if cap > self.purchase.cap_percent else None
 
     @property
     def notes(self) -> list[str]:
-        """Notes and warnings to show with the trades."""
         purchase, notes = self.purchase, list(self.warnings)
         if self.earlier:
             notes.append(
@@ -186,7 +185,7 @@ class PurchasePlanner:
         return Proposal(purchase, block, takes, [trade for _, trade in earlier], skipped, warnings)
 
     async def plan(self, proposal: Proposal) -> Plan:
-        """The transactions of a proposal. Raises TradeRefused if the buyer cannot pay."""
+        """Plan the transactions of a proposal. Raises TradeRefused if the buyer cannot pay."""
         purchase = proposal.purchase
         if not proposal.takes:
             return Plan(note="\n".join(["Nothing is bought.", *proposal.notes]))
@@ -201,9 +200,11 @@ class PurchasePlanner:
         return _plan(steps, proposal.all_takes, terms=[*terms, *proposal.notes])
 
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
-        """Plan the rest of a proposal that a page showed. `shown` has the units by offer, and
-        `made` counts the trades before that proposal. Raises TradeRefused if the shown trades are
-        no longer possible."""
+        """Plan the remaining trades of a proposal that a page showed, or raise TradeRefused.
+
+        `shown` has the shares to buy, by offer id. `made` is the number of this purchase's trades
+        that preceded the proposal.
+        """
         client = self._platform.client
         if await client.nonce_of(purchase.buyer, "pending") > await client.nonce_of(purchase.buyer):
             raise TradeRefused("Your wallet has a pending transaction. Wait until it is confirmed.")
@@ -224,7 +225,7 @@ class PurchasePlanner:
     async def _earlier(
         self, purchase: Purchase, block: Block
     ) -> list[tuple[ClusterId, ShareTrade]]:
-        """The trades of this purchase, oldest first."""
+        """Find the trades already made for this purchase, oldest first."""
         offers, buyer = self._reader.offers, purchase.buyer
         traded = await offers.trades_of(await offers.history(block.number), buyer)
         bought = [(cluster_id, trade) for cluster_id, trade in traded if trade.buyer == buyer]
@@ -232,7 +233,8 @@ class PurchasePlanner:
         async def is_tagged(trade: ShareTrade) -> bool:
             request = self._platform.client.request
             sent = await request("eth_getTransactionByHash", [to_hex(trade.tx_hash)])
-            # Search the whole input, since a Safe wraps the call. A pruned transaction matches.
+            # Search the whole input, since a Safe wraps the call. If the node has pruned the
+            # transaction, assume that it belongs to this purchase.
             return sent is None or purchase.tag.hex() in sent["input"].lower()
 
         tagged = await map_concurrently(is_tagged, [trade for _, trade in bought], PARALLEL)
@@ -241,7 +243,7 @@ class PurchasePlanner:
     async def _supply(
         self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
-        """Collect a cluster's cheapest offers that the buyer can take, or say why there are
+        """Collect the cheapest offers that the buyer can take in a cluster, or a reason for
         none."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)

@@ -42,7 +42,7 @@ class PositionKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """One holding. A debt has a negative worth.
+    """The cost, income and worth of one holding in a portfolio. A debt has a negative worth.
 
     Attributes:
         returned_usd6: From sales, refunds, proceeds and repaid principal; or what was borrowed.
@@ -54,7 +54,7 @@ class Position:
         units: Its shares, also pledged ones and those in a loan wallet.
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
-        transferred_usd6: The part of the formula's result that is due to transfers.
+        transferred_usd6: The part of the apparent gain that is due to transfers.
     """
 
     kind: PositionKind
@@ -82,8 +82,8 @@ class Position:
         return self.known_gain_usd6 if self.is_cost_known else None
 
     def without_transfers(self, bought: int, transferred: int) -> Position:
-        """Exclude the part of the gain that is due to transfers, in proportion to the units.
-        `transferred` is negative for units that left."""
+        """Return a copy whose gain leaves out transferred shares, whose price is unknown.
+        `transferred` is negative for shares that were sent away."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         if transferred > 0:
             usd6 = got * transferred // (bought + transferred)
@@ -110,7 +110,7 @@ def total_of(positions: Sequence[Position]) -> Position:
 
 
 def held_units(account: AccountReading) -> Counter[ClusterId]:
-    """The shares by cluster, with those in loan wallets."""
+    """Count an account's shares by cluster, including those in its loan wallets."""
     units = Counter({row.cluster.reading.id: row.account.balance for row in account.page.rows})
     for loan in account.own_loans:
         units[ClusterId(loan.history.id.cluster_id)] += loan.shares
@@ -175,7 +175,7 @@ def value_shares(
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
-    """The part of a subscription that is paid for undelivered GPUs, which the book value omits."""
+    """Value the part of a subscription that pays for undelivered GPUs. Book value omits it."""
     offering = row.offering.reading
     if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
         return row.paid_usd6
@@ -205,7 +205,7 @@ class Default(NamedTuple):
 def value_loans(
     account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
 ) -> Position:
-    """The account's loans to a cluster. Debt that a retired cluster still owes counts as lost."""
+    """Value an account's loans to one cluster. Debt left at retirement counts as lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
     paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
@@ -230,13 +230,13 @@ def value_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """Value a loan against shares at its debt, capped by uncollected payouts after retirement."""
+    """Value a loan against shares at its debt. After retirement, the proceeds cap that value."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 
 
 def value_borrowing(account: AccountReading) -> Iterator[Position]:
-    """A position for each loan against the account's shares. Its interest counts as a loss."""
+    """Yield a position for each loan against the account's shares. Interest counts as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
         cluster_id, debt = loan.history.id.cluster_id, _debt_worth(loan)
@@ -275,7 +275,7 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
 
 
 def _flows(loan: LoanHistory, lender: Address | None) -> tuple[int, int, int]:
-    """The amounts lent and repaid (principal, interest), for one lender or for all."""
+    """Sum a share loan's amounts lent, principal repaid and interest paid, for `lender` or all."""
     lent = principal = interest = 0
     for event in (entry.event for entry in loan.entries):
         if lender not in (None, event.fields.get("lender")):

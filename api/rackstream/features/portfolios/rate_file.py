@@ -40,10 +40,8 @@ _MIN_RATE: Final = 1_000
 
 
 def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") -> DailyRates | None:
-    """The currency's rates from the first file that has them; None for dollars or no currency.
-
-    Raises InvalidInput.
-    """
+    """Read a currency's daily rates from the first file that has them. Returns None for dollars or
+    no currency. Raises InvalidInput."""
     code = (currency or "").strip().upper()
     code = _CODES.get(code, code)
     if code in ("", "USD"):
@@ -70,14 +68,14 @@ def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") ->
 
 
 class RateFiles:
-    """A server's files of rates. A file is read again when it changes."""
+    """Caches the exchange rates in a server's files. A file is read again when it changes."""
 
     def __init__(self, files: Sequence[Path]) -> None:
         self._files = files
         self._read = lru_cache(maxsize=64)(lambda currency, _: find_rates(currency, files))
 
     def find(self, currency: str) -> DailyRates | None:
-        """Run `find_rates` without blocking the event loop."""
+        """Return a currency's daily rates, or None for dollars. Blocks while it reads the files."""
         if not self._files and currency.strip().upper() not in ("", "USD"):
             raise InvalidInput("this server has no exchange rates", value=currency)
         stats = (path.stat() for path in self._files if path.exists())
@@ -124,7 +122,7 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
 
 
 def _pair(text: str, code: str) -> tuple[str, str] | None:
-    """The base and quote currency, if the text names a pair of this currency and the dollar."""
+    """Find a trading pair of currency `code` and the dollar in `text`. Returns (base, quote)."""
     name, dollar = text.upper().replace("XBT", "BTC"), "USD[TC]?"
     for base, quote in ((code, dollar), (dollar, code)):
         if found := re.search(rf"(?<![A-Z])({base})[-_/ ]?({quote})(?![A-Z])", name):
@@ -133,7 +131,7 @@ def _pair(text: str, code: str) -> tuple[str, str] | None:
 
 
 def _rates(cells: Sequence[tuple[int, str]], key: str, rows: Rows) -> dict[int, Fraction]:
-    """A column's numbers by row, without the cells that say "N/A"."""
+    """Parse a column of rates, by row number. Skips cells such as "N/A"."""
     name = rows.place(key).name.strip()
     given = [(row, text) for row, text in cells if not has_no_reading(text.strip())]
     amounts = parse_amounts(given, name, rows.separator, rows.layout, is_rounded_to_nearest=True)

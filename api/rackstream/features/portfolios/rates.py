@@ -1,4 +1,4 @@
-"""Daily exchange rates, and dollars converted at them. All arithmetic is exact."""
+"""Converts dollars to other currencies at daily exchange rates. All arithmetic is exact."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ DECIMALS: Final = 8
 """Decimal places of converted amounts: enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
-"""The maximum age of a rate for current amounts. The ECB's newest rate gets this old at Easter."""
+"""An older rate is not used for current amounts. Five days covers the ECB's Easter break."""
 
 MISSING: Final = "missing"
 
@@ -31,13 +31,13 @@ class DailyRate:
     per_dollar: Fraction
 
     def convert_down(self, usd6: int) -> Decimal:
-        """The amount in the currency, rounded down to DECIMALS."""
+        """Convert micro-dollars to the currency, rounding down to DECIMALS places."""
         return Decimal(f"{usd6 * self.per_dollar * 10**DECIMALS // UNIT}E-{DECIMALS}")
 
 
 @dataclass(frozen=True, slots=True)
 class DailyRates:
-    """One currency's rates. `source` names the file and its kind."""
+    """One currency's daily rates against the dollar. `source` describes the file they came from."""
 
     currency: str
     source: str
@@ -51,13 +51,12 @@ class DailyRates:
         return DailyRate(day, self.per_dollar[day]) if day in self.per_dollar else None
 
     def newest(self, today: date) -> DailyRate | None:
-        """The newest rate, since today's is published late in the day; None if it is stale."""
+        """Return the newest rate, or None if it is older than MAX_AGE_DAYS."""
         days = (today - timedelta(days=age) for age in range(MAX_AGE_DAYS + 1))
         return next((self.on(day) for day in days if day in self.per_dollar), None)
 
     def total_down(self, amounts: Iterable[tuple[date, int]]) -> Decimal | None:
-        """Convert each amount at its day's rate, round it down, and add up; None if a rate is
-        missing."""
+        """Convert each amount at its day's rate, and add them up. None if a rate is missing."""
         total = Decimal(f"0E-{DECIMALS}")
         for day, usd6 in amounts:
             if (rate := self.on(day)) is None:

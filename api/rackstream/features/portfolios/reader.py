@@ -36,16 +36,13 @@ PARALLEL: Final = 16
 
 
 _Members = Groups[int, Address, None]
-"""The accounts of each role. They come from events, because the contract has no list."""
+"""Maps each role to the accounts that hold it, from events. The contract cannot list them."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterProfile:
-    """A cluster's operators, region and GPU model, and the book value of a whole share. That value
-    is 0 once the cluster is retired.
-
-    A cluster without an operator has its issuer in `operators`.
-    """
+    """The facts by which a portfolio groups and values a cluster. `book_usd6` is per share, and 0
+    after retirement. If the cluster has no operator, `operators` has its issuer."""
 
     id: ClusterId
     operators: tuple[Address, ...]
@@ -56,7 +53,7 @@ class ClusterProfile:
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """The book value of the shares that have one operator, region or GPU model."""
+    """The book value of a portfolio's shares that depend on one operator, region or GPU model."""
 
     name: str
     cluster_ids: tuple[ClusterId, ...]
@@ -79,7 +76,7 @@ class Valuation:
 
     @property
     def concentration(self) -> dict[str, list[Exposure]]:
-        """The exposures, largest first. A cluster counts in full for each of its operators."""
+        """The book value by operator, region and GPU model. A cluster counts for each operator."""
         return {
             "Operator": self._by(lambda cluster: cluster.operators),
             "Region": self._by(lambda cluster: [cluster.region]),
@@ -88,7 +85,7 @@ class Valuation:
 
     @property
     def amounts(self) -> dict[str, int]:
-        """The current amounts by label. Past income is converted at its own days' rates instead."""
+        """The portfolio's book value, claimable money and daily income, by label."""
         return {
             "Book value": self.book_usd6,
             "Ready to claim": self.claimable_usd6,
@@ -130,7 +127,7 @@ class Valuation:
 
 
 class PortfolioReader:
-    """Values accounts. Its methods raise the errors of `AccountReader`."""
+    """Values an account's portfolio. Its methods raise the errors of `AccountReader`."""
 
     def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
         self.platform = platform
@@ -181,7 +178,7 @@ class PortfolioReader:
         )
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
-        """The account's positions, sorted by cluster."""
+        """Compute the cost, worth and gain of each of the account's holdings, sorted by cluster."""
         units, block = held_units(account), reading.block
 
         async def shares(cluster_id: ClusterId) -> Position:

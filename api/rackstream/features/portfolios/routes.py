@@ -57,7 +57,7 @@ routes: Final = Routes(Path(__file__).parent, "portfolios")
 
 
 async def rates_of(site: Site, currency: str) -> DailyRates | None:
-    """The server's rates of a currency; None for dollars. Raises InvalidInput."""
+    """Look up a currency's exchange rates; None for dollars. Raises InvalidInput."""
     return await asyncio.to_thread(site.get(RateFiles).find, currency) if currency else None
 
 
@@ -70,7 +70,7 @@ async def get_purchase_page(
     premium: str = "50",
     name: str = "",
 ) -> Response:
-    """The form of a purchase and, once it has an amount, the plan."""
+    """Show the form for a purchase across clusters and, once it is filled in, the trades."""
     site, owner = site_of(request), parse_address(address, "address")
     proposal, problem, status = None, None, 200
     try:
@@ -120,7 +120,7 @@ async def get_purchase(
     made: Annotated[int, Query(ge=0)],
     name: str = "",
 ) -> Response:
-    """The next transaction of the plan that the page shows."""
+    """The next transaction of a purchase across clusters, as its page showed it."""
     site, buyer = site_of(request), parse_address(address, "address")
     with typed():
         purchase = Purchase(buyer, parse_dollars(dollars, "The amount"), name=name)
@@ -143,7 +143,7 @@ async def get_valuation(
         str, Query(max_length=10, description="Also convert to this currency, such as EUR or BTC.")
     ] = "",
 ) -> Response:
-    """The valuation includes shares in the address's loan wallets."""
+    """Returns the book value of an address's shares, in total and by operator, region and model."""
     site, owner = site_of(request), parse_address(address, "address")
     rates, reading = await rates_of(site, currency), await site.get(ChainReader).latest()
     reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
@@ -154,7 +154,7 @@ async def get_valuation(
 
 @routes.api("/v1/portfolio/{address}/positions", PositionsAnswer, "List positions", 400)
 async def get_positions(request: Request, address: AddressPath) -> Response:
-    """Each holding of an address, their total, and the trades behind them."""
+    """Returns the cost, worth and gain of each holding, their total, and the address's trades."""
     site, owner = site_of(request), parse_address(address, "address")
     reader, reading = site.get(PortfolioReader), await site.get(ChainReader).latest()
     account = await reader.accounts.read(reading, owner)
@@ -163,8 +163,8 @@ async def get_positions(request: Request, address: AddressPath) -> Response:
 
 @routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "List an address's notices", 400)
 async def get_notices(request: Request, address: AddressPath) -> Response:
-    """The notices of an address, and of the clusters in which it has a stake. They can be a minute
-    old. Without `/v1`, and with `.atom` or `.ics`, the path has them as a feed or a calendar."""
+    """Returns the warnings and deadlines for an address and its clusters, up to a minute old.
+    `/portfolio/{address}/notices.atom` and `.ics` serve them as a feed and a calendar."""
     polls = site_of(request).get(NoticePolls)
     account, notices = await polls.get(parse_address(address, "address"))
     return answer(request, notices_answer(account.block, notices))

@@ -54,7 +54,7 @@ class ListedPosition(PositionAmounts):
 
 
 class ListedEntry(Model):
-    """A change of the address's shares and dollars. Each is negative if the address gave it."""
+    """One transaction's change of the address's shares and dollars. Outflows are negative."""
 
     time: int
     cluster_id: int
@@ -80,7 +80,7 @@ class ListedExposure(Model):
 
 
 class ConvertedAmounts(Model):
-    """Decimal numbers, rounded down to eight decimals; null if the rate is missing or stale."""
+    """Amounts in another currency, rounded down to eight decimals. Null without a current rate."""
 
     currency: str
     source: str
@@ -91,7 +91,7 @@ class ConvertedAmounts(Model):
 
 
 class ValuationAnswer(Model):
-    """The book value of an address's shares, and its concentration, the largest part first."""
+    """The book value of an address's shares, in total and by operator, region and GPU model."""
 
     block: AnswerBlock
     book_usd6: BigInteger = Field(

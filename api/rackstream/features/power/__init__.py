@@ -1,1 +1,1 @@
-"""Electricity at hourly prices, and GPUs that stop when the grid asks."""
+"""Electricity at hourly prices, and curtailments: hours in which GPUs stop to relieve the grid."""

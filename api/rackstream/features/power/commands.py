@@ -41,7 +41,7 @@ def _zone(_: click.Context, __: click.Parameter, name: str | None) -> ZoneInfo |
 def start_option(
     flag: str = "--start", *, required: bool = False
 ) -> Callable[[Function], Function]:
-    """The option `--start`. It is not called `--from`, because that names the sending account."""
+    """Return the option for the first hour. `--from` is not used: it names the sending account."""
     return _hour_option((flag, "from_epoch"), "Start of the first", required)
 
 
@@ -83,7 +83,7 @@ _prices_option = click.option(
 @end_option()
 @bill_options
 async def bill(run: Run, cluster_id: int, **options: Any) -> None:
-    """Compare the cluster's tariff with the supplier's price of each final hour."""
+    """Compare what the cluster paid for electricity with the supplier's hourly prices."""
     await _show_bill(run, cluster_id, **options)
 
 
@@ -94,7 +94,7 @@ async def bill(run: Run, cluster_id: int, **options: Any) -> None:
 @end_option()
 @bill_options
 async def pay(run: Run, cluster_id: int, **options: Any) -> None:
-    """Pay back what the tariff charged above the supplier's prices, once for each hour."""
+    """Refund to the cluster what its tariff charged above the supplier's prices, once per hour."""
     from rackstream.features.power.reader import REBATE, Payment
 
     found = await _show_bill(run, cluster_id, **options)
@@ -110,7 +110,7 @@ async def pay(run: Run, cluster_id: int, **options: Any) -> None:
 @start_option(required=True)
 @end_option(required=True)
 async def curtail(run: Run, cluster_id: int, gpus: int, from_epoch: int, until_epoch: int) -> None:
-    """Announce that GPUs will be off for the grid, or withdraw the announcement."""
+    """Announce that GPUs will be off to relieve the power grid, or withdraw the announcement."""
     from rackstream.features.leases.reader.curtailments import Curtailment
     from rackstream.features.power import plans
     from rackstream.features.power.reader import period_of
@@ -127,7 +127,7 @@ async def curtail(run: Run, cluster_id: int, gpus: int, from_epoch: int, until_e
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="What the grid paid.")
 @start_option(required=True)
 async def pass_on(run: Run, cluster_id: int, usd6: int, from_epoch: int) -> None:
-    """Pass the grid's payment for a curtailment on to the cluster, once."""
+    """Forward the power grid's payment for a curtailment to the cluster, once."""
     from rackstream.features.power.reader import GRID_PAYMENT, Payment, announced_at
 
     if not usd6:
@@ -139,7 +139,7 @@ async def pass_on(run: Run, cluster_id: int, usd6: int, from_epoch: int) -> None
 @power.reads("curtailments")
 @cluster_argument
 async def curtailments(run: Run, cluster_id: int) -> None:
-    """List a cluster's curtailments, and what was passed on for them."""
+    """List a cluster's curtailments, and the grid's payments that were forwarded for them."""
     from rackstream.features.power.reader import GRID_PAYMENT, read_curtailments, read_payments
     from rackstream.features.power.schemas import CurtailmentJson
     from rackstream.features.power.tables import curtailment_table

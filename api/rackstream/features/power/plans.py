@@ -30,7 +30,7 @@ MAX_HOURS: Final = 7 * 24
 async def pay_once(
     platform: Platform, sender: Address, cluster_id: int, purpose: str, payment: Payment
 ) -> Plan:
-    """Pay the cluster for some hours, unless exactly this was paid before.
+    """Plan an operator's payment to the cluster for some hours, unless it was already made.
 
     Raises NotAuthorised, or Conflict if another payment covers some of the hours.
     """
@@ -57,10 +57,8 @@ async def pay_once(
 async def curtail(
     platform: Platform, sender: Address, cluster_id: int, planned: Curtailment
 ) -> Plan:
-    """Announce a curtailment. With no GPUs, withdraw the one that has the same start.
-
-    Raises NotAuthorised, NotFound, InvalidInput or Conflict.
-    """
+    """Plan to announce that GPUs will be off. Zero GPUs withdraws the announcement with the same
+    start. Raises NotAuthorised, NotFound, InvalidInput or Conflict."""
     await _require_operator(platform, sender, cluster_id)
     epochs, gpus = planned.epochs, planned.gpus
     announced = await read_curtailments(platform, cluster_id)
@@ -92,7 +90,7 @@ async def curtail(
 
 
 async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailment) -> list[str]:
-    """Estimate the energy saved at full load, and the refunds if the dearest leases stop."""
+    """Describe the most energy that a curtailment can save, and the most that it can refund."""
     spec, _ = await platform.registry.spec_at(cluster_id, planned.epochs.start)
     if planned.gpus > spec.gpu_count:
         raise OutOfRange("the number of GPUs", planned.gpus, 0, spec.gpu_count)

@@ -1,4 +1,4 @@
-"""The columns of a supplier's price file, and what the file states about them."""
+"""Recognises the columns of an electricity price file, and the unit of its prices."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ COLUMNS: Final = (
     Column("currency", ("currency", "currency code"), is_required=False),
     Column("unit", ("price unit", "unit"), is_required=False),
 )
-"""The suppliers' names for the columns. Some leave the dates without a name."""
+"""The headings that suppliers use for each column. Some leave the date column unnamed."""
 
 _PRICE_UNIT: Final = re.compile(r"([^\s_(\[\uff08]{1,8})[\s_]?(?:/|per)[\s_]?([km])wh", re.I)
 _DOLLARS: Final = frozenset({"$", "us$", "usd"})
@@ -80,7 +80,7 @@ class PriceFormat:
 
     Attributes:
         unit, zone: Defaults for a file that states none.
-        usd_rate: 10⁻⁶ dollars for one of the file's currency.
+        usd_rate: The value of one unit of the file's currency, in micro-dollars.
     """
 
     layout: Layout = NO_LAYOUT
@@ -91,7 +91,7 @@ class PriceFormat:
 
 @dataclass(frozen=True, slots=True)
 class PriceUnit:
-    """A unit such as ct/kWh.
+    """The unit of an electricity price, such as ct/kWh.
 
     Attributes:
         money: The currency or its hundredth, in lower case.
@@ -117,7 +117,7 @@ class PriceUnit:
         return next((signs for signs in _SIGNS if self.money in signs), (self.money,))
 
     def contradicts(self, text: str) -> bool:
-        """Whether a text states another unit or currency. Many currencies use $ and cents."""
+        """Whether `text` names a different unit or currency. "$" and cents fit many currencies."""
         stated, named = PriceUnit.find(text), _moneys(text)
         if stated and stated.scale != self.scale:
             return True
@@ -180,7 +180,7 @@ def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
 
 
 def stated_stamps(rows: Rows) -> str | None:
-    """Whether the file calls its times the "start" or the "end" of their intervals, or neither."""
+    """Tell from the headings whether times mark the "start" or "end" of intervals, or None."""
     place = rows.place("time")
     if place.is_named(_STARTS) or re.search("start|begin", place.name, re.IGNORECASE):
         return "start"

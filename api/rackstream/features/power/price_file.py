@@ -27,10 +27,10 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""A limit above all wholesale price caps. It shows that "8,512" ct/kWh means 8.512, not 8512."""
+"""No wholesale price is this high. The limit shows that "8,512" ct/kWh means 8.512, not 8512."""
 
 _DISPATCH_SECONDS: Final = 300
-"""Markets dispatch every five minutes. NYISO also publishes prices between those times."""
+"""Markets price five-minute intervals. The New York market (NYISO) adds prices in between."""
 
 _NEGATIVE: Final = re.compile(r"[-−–]\s*(.+)|\((.+)\)|(.+)-")
 _DECIMAL_COMMA: Final = re.compile(r"\d+,\d{1,2}")
@@ -39,7 +39,7 @@ _DIGIT: Final = re.compile(r"\d")
 
 @dataclass(frozen=True, slots=True)
 class PowerPrices:
-    """10⁻⁶ dollars a kWh, by the Unix second at which an interval starts or, with `is_end`, ends.
+    """Electricity prices in micro-dollars per kWh, by each interval's start (end if `is_end`).
 
     Attributes:
         notes: What the user should know about how the file was read, in sentences.
@@ -60,7 +60,7 @@ class PowerPrices:
         return range(-(-first // EPOCH_SECONDS), self._epoch_of(last) + 1)
 
     def hourly(self, epochs: range) -> dict[int, Fraction]:
-        """Each hour's mean price, by time. Raises TableRefused if an interval has no price."""
+        """Compute each hour's time-weighted mean price. Raises TableRefused if one is missing."""
         times = sorted(time for time in self.by_time if self._epoch_of(time) in epochs)
         step = _step(times)
         shift = step * self.is_end
@@ -81,7 +81,7 @@ class PowerPrices:
         return means
 
     def describe(self, epochs: range) -> Iterator[str]:
-        """Describe the first and the last of these hours: the price, and how its row was read."""
+        """Describe the first and last hour's price and source row, so the user can check them."""
         hourly = self.hourly(epochs)
         for word, epoch in (("First", epochs[0]), ("Last", epochs[-1])):
             first, *others = sorted(time for time in self.by_time if self._epoch_of(time) == epoch)
@@ -110,14 +110,14 @@ class PowerPrices:
 
 
 def _step(times: Sequence[int]) -> int:
-    """The length of an interval in seconds, ignoring extra prices between dispatch times."""
+    """Infer the intervals' length in seconds from the timestamps, ignoring irregular extra ones."""
     usual = Counter(later - time for time, later in pairwise(times)).most_common(1)
     grid = gcd(_DISPATCH_SECONDS, *(gap for gap, _ in usual if EPOCH_SECONDS % gap == 0))
     return gcd(EPOCH_SECONDS, *(time for time in times if time % grid == 0))
 
 
 def read_prices(path: Path, given: PriceFormat) -> PowerPrices:
-    """The prices in all sheets of a file. Raises InvalidInput with the row and the remedy."""
+    """Read electricity prices from all sheets of a file. Raises InvalidInput."""
     prices = _Prices(given)
     with open_tables(path, COLUMNS, given.layout) as tables:
         for title, lines in tables.items():

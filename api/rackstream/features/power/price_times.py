@@ -1,4 +1,4 @@
-"""The times of a price file, from whole times, ranges, or a date with an hour and an interval."""
+"""Parses the times in a price file: timestamps, ranges, or a date with a numbered hour."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ _YES: Final = frozenset({"y", "yes", "true", "1"})
 
 @dataclass(frozen=True, slots=True)
 class TimeCells:
-    """The cells that give a row's time. Those of absent columns are empty."""
+    """The raw cells that together give a row's time. A missing column gives an empty string."""
 
     row: int
     time: str
@@ -61,10 +61,10 @@ class TimeCells:
 
 
 class PriceTimes:
-    """Parses the times of one table. `notes` says where the file and the options differ."""
+    """Parses the times of a price table. `notes` lists where file and options disagree."""
 
     def __init__(self, rows: Rows, zone: tzinfo | None, date_order: str | None) -> None:
-        """Prepare the parser. `date_order` comes from the layout or an earlier sheet, if any."""
+        """`date_order` (day or month first) comes from the layout or an earlier sheet."""
         self._rows = rows
         self._zone = zone
         self._name = rows.place("time").name
@@ -109,7 +109,7 @@ class PriceTimes:
             self.notes.append(f"The time zone {shown(stated)} is unclear, so --zone applies.")
 
     def _with_ends_of_days(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """Rewrite 00:00 as 24:00 if most midnight rows are next to their date's last hour."""
+        """Rewrite 00:00 as 24:00 if the file uses it for the end of a day, after 23:00."""
         votes = 0
         for cell, other in (*pairwise(cells), *pairwise(cells[::-1])):
             found = _MIDNIGHT.search(cell.time)
@@ -140,7 +140,7 @@ class PriceTimes:
         return starts
 
     def _is_time_in_date(self, cells: Sequence[TimeCells]) -> bool:
-        """Whether the dates have times of day, so that a column of hours adds nothing."""
+        """Whether the date column has the time of day, so the hour column can be ignored."""
         is_number = cells[0].time.isdecimal() and len(cells[0].time) <= len("24")
         return is_number and any(_NOT_MIDNIGHT.search(cell.date) for cell in cells)
 
@@ -234,7 +234,7 @@ class PriceTimes:
         return int(found[1]), bool(found[2])
 
     def _first_hour(self, hours: Sequence[int]) -> int:
-        """The number that the file gives to the first hour of a day."""
+        """Determine whether the file numbers a day's first hour 0 or 1. Raises TableRefused."""
         if self._stamps is not None:
             return int(self._stamps == "end")
         if 0 in hours:
@@ -247,10 +247,10 @@ class PriceTimes:
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
-        """Map hour numbers to Unix seconds on a complete day of 23 or 25 hours; else return {}.
+        """Map a day's hour numbers to Unix times if the clocks change that day; else return {}.
 
-        Suppliers number these hours in several ways, but the numbers rise with time. The exception
-        is a repeated hour numbered 25, which is placed by the position of its rows.
+        The day must be complete. Suppliers number its hours in several ways, but the numbers rise
+        with time. Only a repeated hour numbered 25 is placed by the position of its rows.
         """
         if self._zone is None:
             return {}
@@ -278,8 +278,8 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Mark the flagged times as the repeated hour at the end of summer time. Ignore all flags
-        if a flagged time occurs only once: the column then marks summer time, not repeats."""
+        """Apply the column that flags the repeated hour at the end of summer time. Ignore it if it
+        flags a time that occurs only once: the column then marks summer time itself."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]
@@ -288,7 +288,7 @@ class PriceTimes:
         return [replace(time, is_repeat=flag) for time, flag in zip(times, flags, strict=True)]
 
     def _is_repeat(self, seconds: int, zone_name: str) -> bool | None:
-        """Whether a name such as CET marks the second occurrence of a time; None if unclear."""
+        """Whether a zone name such as CET marks the repeated hour after the clocks go back."""
         if not zone_name or self._zone is None:
             return None
         names = [on_clock(seconds, self._zone, is_repeat=fold).tzname() for fold in (False, True)]

@@ -1,4 +1,4 @@
-"""The time zones that price files name: `UTC+01:00`, `CET`, `EPT`, `Europe/Oslo`."""
+"""Parses the time zones that price files name: `UTC+01:00`, `CET`, `EPT`, `Europe/Oslo`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _SYNONYMS: Final = {
     "MEZ": "CET", "MESZ": "CEST",
 }  # fmt: skip
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
-"""Abbreviations that mean local time all year, as in Nord Pool. MISO's EST is always UTC−5."""
+"""These names mean local time in summer too, as at Nord Pool. Others are fixed offsets."""
 
 _PLACE: Final = re.compile(r"[A-Z]\w+(?:/[A-Z][\w+-]+)+")
 _SPELLED: Final = re.compile(r"(?<!Australian )([ECMP])[a-z]+ ([SDPE])[a-z]+ Time")
@@ -54,6 +54,6 @@ def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
 
 
 def _abbreviations(zone: tzinfo) -> dict[str | None, timedelta]:
-    """The offsets of a zone's winter and summer time, by their names."""
+    """Map a zone's winter and summer abbreviations to their UTC offsets."""
     moments = (datetime(2026, month, 1, tzinfo=zone) for month in (1, 7))
     return {moment.tzname(): moment.utcoffset() or timedelta() for moment in moments}

@@ -24,7 +24,7 @@ GRID_PAYMENT: Final = "curtailment"
 
 @dataclass(frozen=True, slots=True)
 class PricedHour:
-    """An hour's energy with cooling, and its two prices in 10⁻⁶ dollars a kWh."""
+    """An hour's energy use with cooling, the cluster's tariff and the supplier's price."""
 
     epoch: int
     kwh: Fraction
@@ -34,7 +34,7 @@ class PricedHour:
 
 @dataclass(frozen=True, slots=True)
 class PowerBill:
-    """Consecutive hours. Only the totals are rounded, both in the cluster's favour."""
+    """The electricity cost of consecutive hours. Totals are rounded in the cluster's favour."""
 
     hours: tuple[PricedHour, ...]
 
@@ -118,7 +118,7 @@ async def read_bill(
 async def read_payments(
     platform: Platform, cluster_id: int, purpose: str, epochs: range
 ) -> list[Payment]:
-    """The operators' payments for any of these hours, newest first.
+    """Read the operators' payments for `purpose` that cover any of these hours, newest first.
 
     Other payers are ignored, because anybody can pay a cent with any reference.
     """
@@ -135,7 +135,7 @@ async def read_payments(
 
 
 async def read_curtailments(platform: Platform, cluster_id: int) -> list[Curtailment]:
-    """A cluster's announcements, earliest first. Raises UnknownCluster."""
+    """Read a cluster's announced curtailments, earliest first. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     reader = CurtailmentReader(platform)
     return await reader.read(cluster_id, (await platform.client.block()).number)

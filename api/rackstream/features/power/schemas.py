@@ -16,7 +16,6 @@ class CurtailmentJson(TypedDict):
 
 
 def bill_json(bill: PowerBill, payments: Sequence[Payment]) -> dict[str, object]:
-    """The totals, and each hour. Energy includes cooling and is rounded down."""
     return {
         **_totals(bill),
         "hours": [_totals(PowerBill((hour,))) for hour in bill.hours],

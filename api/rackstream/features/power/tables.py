@@ -14,7 +14,7 @@ from rackstream.types import EPOCH_SECONDS
 
 
 def bill_table(cluster_id: int, bill: PowerBill, *, is_hourly: bool) -> Table:
-    """A row for each UTC day, or each hour."""
+    """Tabulate a power bill by UTC day, or by hour."""
     table = table_of(f"Power of cluster {cluster_id} {period_of(bill.epochs)}", "from")
     numbers(table, "kWh", "a kWh", "supplier", "tariff", "owed back")
     for _, hours in groupby(bill.hours, lambda hour: hour.epoch // (1 if is_hourly else 24)):
@@ -35,7 +35,6 @@ def _cells(bill: PowerBill) -> list[str]:
 
 
 def curtailment_table(cluster_id: int, curtailments: list[CurtailmentJson]) -> Table:
-    """A cluster's curtailments, with what the operator has passed on from the grid."""
     table = table_of(f"Curtailments of cluster {cluster_id}", "hours")
     numbers(table, "GPUs", "grid paid")
     for row in curtailments:

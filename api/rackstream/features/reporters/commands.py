@@ -48,7 +48,7 @@ async def list_reporters(run: Run) -> None:
 @reporter.reads("view", has_account=True)
 @click.argument("operator", type=Wallet(), required=False)
 async def view_operator(run: Run, operator: Address | None) -> None:
-    """Show an operator's key and bond. Default: yours."""
+    """Show the key and bond of a reporter's operator. Default: your account."""
     from rackstream.features.reporters import messages, reader
 
     entry = await reader.read_operator(run.platform, operator or run.address)
@@ -120,7 +120,7 @@ bonds = reporter.noun("bond", "Add to an operator's bond, or get it back.")
 @click.argument("usd6", metavar="DOLLARS", type=SixDecimals())
 @again_option
 async def add_bond(run: Run, usd6: int, again: bool) -> None:
-    """Add to your bond."""
+    """Add money to your reporter's bond."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.add_bond(run.platform, run.address, usd6), again=again)
@@ -129,7 +129,7 @@ async def add_bond(run: Run, usd6: int, again: bool) -> None:
 
 @bonds.sends("leave", signer="the operator")
 async def leave(run: Run) -> None:
-    """Request your bond back. It stays at stake for another 14 days."""
+    """Request your bond back. You can still lose it for another 14 days."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.leave(run.platform, run.address))
@@ -138,7 +138,7 @@ async def leave(run: Run) -> None:
 
 @bonds.sends("withdraw", signer="the operator")
 async def withdraw_bond(run: Run) -> None:
-    """Withdraw your bond, 14 days after you left."""
+    """Withdraw your bond, 14 days after `reporter bond leave`."""
     from rackstream.features.reporters.plans import reporters
     from rackstream.formatting import price
 
@@ -263,7 +263,7 @@ def check_proof_options(refute: str | None, url: str | None, gpu: str | None) ->
 async def rule(
     run: Run, cluster_id: int, epoch: int, stand: bool, figures: str | None, blame: bool
 ) -> None:
-    """Decide which figures count."""
+    """Rule on a dispute: confirm the posted figures, or correct them."""
     from rackstream.features.reporters.figures import parse_changes
     from rackstream.features.reporters.plans import disputes
 
@@ -283,7 +283,7 @@ async def rule(
 @cluster_argument
 @epoch_option
 async def expire(run: Run, cluster_id: int, epoch: int) -> None:
-    """Settle a dispute after the arbiter's deadline."""
+    """Close a dispute on which the arbiter has not ruled by the deadline."""
     from rackstream.features.reporters.plans import disputes
 
     await run.send(await disputes.expire(run.platform, run.address, cluster_id, epoch))
@@ -294,7 +294,7 @@ async def expire(run: Run, cluster_id: int, epoch: int) -> None:
 @cluster_argument
 @epoch_option
 async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
-    """Collect the penalty from the reporters that are at fault."""
+    """Collect the penalty from the reporters that signed wrong figures."""
     from rackstream.features.reporters.plans import disputes
     from rackstream.formatting import price
 
@@ -307,9 +307,9 @@ async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
 @dispute.sends("prove-equivocation", signer="anybody; it earns the reward")
 @click.argument("evidence", metavar="FILE", type=InputFile())
 async def prove_equivocation(run: Run, evidence: Path) -> None:
-    """Prove that a reporter signed two different reports of one round.
+    """Prove that a reporter signed two different reports in the same round.
 
-    FILE has an entry of a reporter's GET /v1/equivocations, as JSON.
+    FILE is one entry of a reporter's GET /v1/equivocations, as JSON.
     """
     from rackstream.config_files import read_text
     from rackstream.features.reporters.plans import disputes

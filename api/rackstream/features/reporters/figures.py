@@ -1,4 +1,4 @@
-"""A cluster's figures as people read and type them, under the names that the contracts use."""
+"""Formats and parses a cluster's hourly figures as `name=number` text."""
 
 from __future__ import annotations
 

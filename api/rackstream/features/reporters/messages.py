@@ -19,7 +19,6 @@ _STATES: Final = {
 
 
 def describe_operator(operator: Operator) -> str:
-    """An operator's key, bond and pending changes, in one line."""
     if operator.key is None:
         return f"{operator.address} is not registered"
     parts = [
@@ -37,7 +36,7 @@ def describe_operator(operator: Operator) -> str:
 
 
 def describe_set(reporters: ReporterSet) -> Iterator[str]:
-    """The active set and the scheduled one, with a line for each operator."""
+    """Describe the active and the scheduled reporter set, with a line for each operator."""
     if reporters.members:
         yield (
             f"active set {reporters.set_id}: {counted(len(reporters.members), 'reporter')},"
@@ -56,7 +55,7 @@ def describe_set(reporters: ReporterSet) -> Iterator[str]:
 
 
 def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | None:
-    """The next set-up step needed to report and dispute figures; None if all are done."""
+    """Describe what is still needed to set up reporting and disputes; None if nothing is."""
     if reporters.members:
         if reporters.dispute_window_seconds:
             return None
@@ -78,7 +77,6 @@ def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | No
 
 
 def describe_case(case: Case) -> Iterator[str]:
-    """The state of an epoch's figures and of their dispute, in lines."""
     subject, dispute = f"cluster {case.cluster_id}, epoch {case.epoch}", case.dispute
     if dispute is None:
         state = "no figures are pending: not posted yet, or already final"
@@ -110,7 +108,7 @@ def describe_case(case: Case) -> Iterator[str]:
 
 
 def without_ruling(dispute: Dispute) -> str:
-    """The outcome of a dispute that expires."""
+    """Describe which figures count if the arbiter does not rule in time."""
     if dispute.state is DisputeState.REFUTED:
         return "the epoch then counts as one without samples"
     return "the posted figures then count"

@@ -1,4 +1,4 @@
-"""Posted reports, read back from the chain: root, calldata and signers."""
+"""Reads posted reports back from the chain: their Merkle root, calldata and signers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch,
 
 
 async def root_of(platform: Platform, cluster_id: int, epoch: int) -> Digest:
-    """The root of the report that posted an epoch's figures. Raises ReportNotFound."""
+    """Find the Merkle root of the report with an epoch's figures. Raises ReportNotFound."""
     root = None
     async for event in platform.oracle.newest_first(
         ["ReportPosted", "FiguresPosted"], from_block=platform.block_of("MetricsOracle")
@@ -55,7 +55,7 @@ def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | No
 
 
 def signed_reports(call: PostedCall) -> list[SignedReport]:
-    """One copy of the report for each of its signatures."""
+    """Split a posted report into one signed report for each of its signatures."""
     header, signatures = call.header, call.signatures
     return [
         SignedReport(
@@ -71,6 +71,6 @@ def signed_reports(call: PostedCall) -> list[SignedReport]:
 
 
 async def signers(platform: Platform, call: PostedCall) -> list[Address]:
-    """The address behind each signature, in order."""
+    """Recover the addresses that signed a posted report, in order."""
     digest = Digest(await platform.oracle.report_digest(call.header, call.figures))
     return [recover(digest, report.signature) for report in signed_reports(call)]

@@ -1,4 +1,4 @@
-"""Reporters' operators, the reporter set, and disputes. Times are Unix seconds."""
+"""Reads reporters' operators, the reporter set, and disputes. Times are Unix seconds."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Operator:
 
 @dataclass(frozen=True, slots=True)
 class ReporterSet:
-    """The active set, and the one that can be activated from `scheduled_at`."""
+    """The active reporters, and the set that can replace them from `scheduled_at` on."""
 
     set_id: int
     quorum: int
@@ -38,7 +38,7 @@ class ReporterSet:
 
 
 class DisputeState(IntEnum):
-    """IDisputes.DisputeState."""
+    """The stage of a dispute. Mirrors the enum IDisputes.DisputeState."""
 
     NONE = 0
     OPEN = 1
@@ -68,8 +68,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """A dispute's result. Whatever the ruling, `counted` omits energy that was reported too
-    late."""
+    """The outcome of a dispute. `counted` has the figures that count, without late energy."""
 
     counted: ClusterFigures
     is_by_arbiter: bool
@@ -85,8 +84,7 @@ class Penalty:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """An epoch's figures, and the history of their dispute. Undisputed figures are `pending` until
-    `final_at`."""
+    """The state of one epoch's figures, with the history of their dispute if there is one."""
 
     cluster_id: int
     epoch: int
@@ -127,7 +125,7 @@ async def read_set(platform: Platform) -> ReporterSet:
 
 
 async def ever_registered(platform: Platform) -> list[Address]:
-    """Every operator that has registered, also those that have left."""
+    """List every operator that ever registered a reporter, including those that have left."""
     events = platform.contract("ReporterRegistry").newest_first(
         ["ReporterRegistered"], from_block=platform.block_of("ReporterRegistry")
     )
@@ -135,7 +133,6 @@ async def ever_registered(platform: Platform) -> list[Address]:
 
 
 async def read_dispute(platform: Platform, cluster_id: int, epoch: int) -> Dispute | None:
-    """The dispute of an epoch's figures; None if nobody disputed them."""
     disputes = platform.contract("Disputes")
     found = await disputes.read("dispute", cluster_id, epoch)
     state = DisputeState(found.state)

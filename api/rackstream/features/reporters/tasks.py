@@ -1,4 +1,4 @@
-"""The keeper finalises figures whose dispute window is over, unless a reporter does."""
+"""The keeper finalises figures after their dispute window, if no reporter has done so."""
 
 from __future__ import annotations
 

@@ -71,9 +71,9 @@ async def fetch(
 
 
 async def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
-    """Request the registered set of GPUs with this root from the reporter at `url`.
+    """Download the GPU manifest with this Merkle root from the reporter at `url`.
 
-    Raises as `fetch`, and InvalidInput if the returned set has another root.
+    Raises the errors of `fetch`, and InvalidInput if the manifest has another root.
     """
     path = f"/v1/clusters/{cluster_id}/gpus"
     records: list[GpuRecord] = []
@@ -93,7 +93,7 @@ async def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
 
 
 def binding(report: Mapping[str, Any]) -> Binding:
-    """The proof in a reporter's answer. Raises InvalidInput with the malformed field."""
+    """Parse the Merkle proof in a reporter's answer. Raises InvalidInput if it is malformed."""
     bound = report.get("boundFigures")
     return Binding(
         parse_digest(report.get("root"), "root"),
@@ -105,7 +105,7 @@ def binding(report: Mapping[str, Any]) -> Binding:
 
 
 def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
-    """The samples in a reporter's answer. Raises InvalidInput with the malformed field."""
+    """Parse the samples in a reporter's answer. Raises InvalidInput if they are malformed."""
     entries = report.get("samples") or []
     if not isinstance(entries, list) or not all(isinstance(entry, Mapping) for entry in entries):
         raise Malformed("samples", entries, "a list of objects")
@@ -152,8 +152,8 @@ async def verify(platform: Platform, report: Mapping[str, Any]) -> list[Check]:
 async def _transaction(
     platform: Platform, report: Mapping[str, Any], root: Digest
 ) -> Mapping[str, Any]:
-    """Fetch the transaction that the reporter names. Nodes index only recent transactions, so an
-    old one is found through its event."""
+    """Fetch the transaction that posted a report. Nodes index only recent transactions by hash, so
+    an old one is found through its event."""
     named = parse_digest((report.get("transaction") or {}).get("hash"), "transaction.hash")
     found = await platform.client.request("eth_getTransactionByHash", [to_hex(named)])
     return found or await posted_reports.posting_transaction(platform, root)

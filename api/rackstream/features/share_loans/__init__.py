@@ -1,1 +1,1 @@
-"""Holders borrow against their shares."""
+"""Loans to holders, with their shares as collateral."""

@@ -117,7 +117,7 @@ async def post_offer(
     hours: int,
     again: bool,
 ) -> None:
-    """Offer to lend. Your dollars stay in your wallet until somebody borrows them."""
+    """Offer to lend against a cluster's shares. Your dollars stay with you until borrowed."""
     from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft, plan_offer
 
     draft = LoanOfferDraft(
@@ -139,7 +139,7 @@ async def cancel(run: Run, offer: str) -> None:
 @cluster_argument
 @_borrower_option
 async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
-    """Attest a borrower's loan wallet like the borrower's own, until the same day."""
+    """Admit a borrower's loan wallet, with the same details and expiry as the borrower."""
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.plans.borrower_plans import wallet_attestation
     from rackstream.features.shares.contract import attestation_message
@@ -210,7 +210,7 @@ async def release(
     shares: int | None,
     again: bool,
 ) -> None:
-    """Return the shares of a repaid loan."""
+    """Return the shares of a repaid loan to its borrower."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_release, plan_release_to
 
     if to is None and shares is not None:
@@ -239,7 +239,7 @@ async def set_price(
 @cluster_argument
 @_own_option
 async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
-    """Repay a loan with its shares' income."""
+    """Use the income of a loan's shares to pay down the loan."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_collection
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -250,7 +250,7 @@ async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
 @cluster_argument
 @_borrower_option
 async def call(run: Run, cluster_id: int, borrower: Address) -> None:
-    """Give notice. Unless the loan is repaid in time, its shares are auctioned."""
+    """Demand repayment of a loan. If it is not repaid in time, its shares are auctioned."""
     from rackstream.features.share_loans.plans.lender_plans import plan_call
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -261,7 +261,7 @@ async def call(run: Run, cluster_id: int, borrower: Address) -> None:
 @cluster_argument
 @_borrower_option
 async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
-    """End the notice or the auction."""
+    """Withdraw your demand for repayment. This also stops the auction of the loan's shares."""
     from rackstream.features.share_loans.plans.lender_plans import plan_call_withdrawal
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -276,7 +276,7 @@ async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
 async def forgive(
     run: Run, cluster_id: int, borrower: Address, dollars: int | None, again: bool
 ) -> None:
-    """Forgive debt."""
+    """Forgive some or all of a borrower's debt."""
     from rackstream.features.share_loans.plans.lender_plans import plan_forgiveness
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -299,7 +299,7 @@ async def assign(run: Run, cluster_id: int, borrower: Address, to: Address) -> N
 @cluster_argument
 @_borrower_option
 async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
-    """Take a fifth off an auction's price."""
+    """Lower the price in the auction of a loan's shares by a fifth."""
     from rackstream.features.share_loans.plans.buyer_plans import plan_lowering
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -312,7 +312,7 @@ async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
 @click.option("--shares", type=SHARES, required=True, help="How many.")
 @again_option
 async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: bool) -> None:
-    """Buy a loan's shares at their present price."""
+    """Buy a loan's collateral at its current price."""
     from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -322,7 +322,7 @@ async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: 
 @share_loan.sends("pay-lender", signer="anybody")
 @click.argument("lender", type=Wallet())
 async def pay_lender(run: Run, lender: Address) -> None:
-    """Pay a lender the repayments that the stablecoin refused before."""
+    """Retry the repayments to a lender whose stablecoin transfer failed earlier."""
     from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
 
     await _send(run, await plan_owed_payment(await _open(run, run.address), lender))

@@ -10,11 +10,11 @@ from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
 
 START_MULTIPLE: Final = 6
-"""An auction starts at this multiple of the lender's limit."""
+"""The auction of collateral starts at this multiple of the most that was lent per share."""
 
 
 class LoanOffer(NamedTuple):
-    """IShareLoans.LoanOffer. `taker` is the zero address if any holder may borrow."""
+    """An offer to lend against shares (IShareLoans.LoanOffer). A zero `taker` means any holder."""
 
     maker: Address
     taker: Address
@@ -34,15 +34,15 @@ class LoanOffer(NamedTuple):
 
     @property
     def start_usd6_per_share(self) -> int:
-        """The first price of an auction."""
+        """The price per share at which an auction of the collateral would start."""
         return self.limit_usd6_per_share * START_MULTIPLE
 
     def limit_down(self, shares: int, min_holding: int) -> int:
-        """The most that can be borrowed on this collateral."""
+        """Compute the most that can be borrowed against `shares`, rounded down."""
         return max(shares - min_holding, 0) * self.limit_usd6_per_share // UNIT
 
     def collateral_up(self, amount_usd6: int, min_holding: int) -> int:
-        """The fewest shares on which this amount can be borrowed."""
+        """Compute the fewest shares needed as collateral for this amount, rounded up."""
         return -(-amount_usd6 * UNIT // self.limit_usd6_per_share) + min_holding
 
 
@@ -54,7 +54,7 @@ class ShareLoanId(NamedTuple):
 
 
 class StoredShareLoan(NamedTuple):
-    """IShareLoans.ShareLoan. All fields are zero while nothing is owed."""
+    """A loan as stored on chain (IShareLoans.ShareLoan). All zero while nothing is owed."""
 
     lender: Address
     rate_bps: int
@@ -73,7 +73,7 @@ class StoredShareLoan(NamedTuple):
 
 
 class RepaymentSource(IntEnum):
-    """IShareLoans.RepaymentSource."""
+    """Where a repayment came from. Mirrors the enum IShareLoans.RepaymentSource."""
 
     INCOME = 0
     PAYMENT = 1
@@ -83,7 +83,7 @@ class RepaymentSource(IntEnum):
 
 
 class ShareLoans(Contract):
-    """contracts/market/interfaces/IShareLoans.sol."""
+    """Client for the contract that lends against shares (IShareLoans.sol)."""
 
     ABI = "ShareLoans"
 
@@ -97,6 +97,6 @@ class ShareLoans(Contract):
         return Address(await self.read("walletOf", *loan, block=block))
 
     async def holder_of(self, loan: ShareLoanId, *, block: At = "latest") -> Address | None:
-        """The account that acts for the borrower; None while it is frozen or blocked."""
+        """Return the borrower, or its replacement wallet. None while it is frozen or blocked."""
         holder = await self.read("holderOf", *loan, block=block)
         return None if holder == ZERO_ADDRESS else Address(holder)

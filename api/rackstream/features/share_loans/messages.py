@@ -1,4 +1,4 @@
-"""Loans against shares and their refusals in words, for the terminal and the page alike."""
+"""User-facing sentences about loans against shares, including the contract's errors."""
 
 from __future__ import annotations
 
@@ -62,8 +62,7 @@ def describe_offer(offer: LoanOffer) -> str:
 
 
 def describe_borrowing(offer: LoanOffer, amount_usd6: int, shares: int, debt_usd6: int) -> str:
-    """Describe a loan to its borrower, who adds `shares` to the loan wallet and owes `debt_usd6` so
-    far."""
+    """Describe a new loan to its borrower. `debt_usd6` is what it owes on its current loan."""
     text = f"You borrow {price(amount_usd6)} at {rate(offer.rate_bps)} a year"
     text += f", and move {share_count(shares)} to your loan wallet." if shares else "."
     if debt_usd6:
@@ -76,7 +75,7 @@ def describe_borrowing(offer: LoanOffer, amount_usd6: int, shares: int, debt_usd
 
 
 def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[str]:
-    """A warning that a partial repayment leaves `left_usd6` of a called loan unpaid."""
+    """Warn that repaying only a part of a called loan does not stop the auction."""
     if not left_usd6 or position.phase not in (LoanPhase.CALLED, LoanPhase.AUCTION):
         return []
     return [
@@ -113,7 +112,7 @@ def describe_outcome(events: Iterable[DecodedEvent]) -> str:
 
 
 def describe_event(event: DecodedEvent) -> str | None:
-    """Describe an event; None if it only sums up other events."""
+    """Describe an event in a sentence; None for an event that users are not shown."""
     sentence = _EVENTS.get(event.name)
     return sentence(event.fields) if sentence else None
 
@@ -147,7 +146,7 @@ def _not_the_holder(f: Mapping[str, Any]) -> str:
 
 
 class LoanWalletNotAdmitted(ShareLoanRefused):
-    """The loan wallet is not admitted. Pages link to its admission."""
+    """The wallet that would hold the collateral has no KYC admission yet."""
 
     code = "loan-wallet-not-admitted"
 

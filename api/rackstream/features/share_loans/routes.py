@@ -78,7 +78,7 @@ routes: Final = Routes(
 
 @routes.page("/cluster/{cluster_id}/share-loans")
 async def loans_page(request: Request, cluster_id: str) -> Response:
-    """A cluster's offers of loans and its open loans, with the forms to borrow and lend."""
+    """Show the loan offers and open loans against a cluster's shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     cache, block = site.get(ShareLoanCache), reading.block
@@ -235,7 +235,7 @@ async def get_buy(request: Request, shares: str = "", shown: str = "") -> Respon
 
 @routes.wallet("/share-loan/{action}")
 async def get_action(request: Request, action: str) -> Response:
-    """Plan an action whose only argument is the loan."""
+    """Plan a transaction on a loan that needs no further input, such as collect or release."""
     if action not in _WITHOUT_FIELDS:
         raise NotFound("A loan has no such transaction.", value=action)
     return await next_step(request, await _WITHOUT_FIELDS[action](*await _loan(request)))
@@ -248,7 +248,7 @@ async def _context(request: Request) -> ShareLoanContext:
 
 
 async def _loan(request: Request) -> tuple[ShareLoanContext, ShareLoanId]:
-    """The loan that the query names with `clusters` and `borrower`."""
+    """Open the planning context, and find the loan that the request's query names."""
     cluster_id = _cluster_id(request)
     borrower = parse_address(request.query_params.get("borrower", ""), "borrower")
     context = await _context(request)
@@ -269,9 +269,8 @@ def _cluster_id(request: Request) -> int:
 async def get_share_loan_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """The lowest rate first. Reserved offers follow the public ones, and those that are not covered
-    come last. Pages of different blocks can overlap or leave a gap.
-    """
+    """Returns the open offers to lend against a cluster's shares: public ones, then reserved ones,
+    then unfunded ones, each by rate. Pages of different blocks can overlap or leave a gap."""
     reading = await site_of(request).get(ChainReader).latest()
     cache = site_of(request).get(ShareLoanCache)
     offers = await cache.offers_in(reading.block, reading.known(cluster_id))
@@ -288,9 +287,8 @@ async def get_share_loan_offers(
 async def get_share_loans(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """Auctions first, then called loans, other open ones, and repaid ones. Pages of different
-    blocks can overlap or leave a gap. The cluster's own loans for hardware are at `loans`.
-    """
+    """Returns the loans against a cluster's shares: in auction, called, running, then repaid. Pages
+    of different blocks can overlap or leave a gap. For the cluster's own debt, see `/loans`."""
     cache = site_of(request).get(ShareLoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans_in(reading.block, reading.known(cluster_id))
@@ -345,9 +343,8 @@ async def get_share_loan(
 async def get_account_share_loans(
     request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """The loans taken by any wallet of this investor, then those given by this address. Both are
-    sorted like a cluster's loans. Pages of different blocks can overlap or leave a gap.
-    """
+    """Returns the loans that this investor's wallets took, then those that this address gave. Both
+    are sorted like a cluster's loans. Pages of different blocks can overlap or leave a gap."""
     account = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     cache = site_of(request).get(ShareLoanCache)

@@ -18,7 +18,7 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Mode
 
 
 class ListedShareLoanOffer(Model):
-    """`maker` to `salt` are the fields of the offer that `ShareLoans.borrow` expects, in order."""
+    """An offer to lend against shares. Pass `maker` to `salt`, in order, to `ShareLoans.borrow`."""
 
     offer_id: Hash
     maker: Account = Field(description="The lender.")
@@ -45,7 +45,7 @@ class ShareLoanOffersAnswer(Model):
 
 
 class ListedShareLoan(Model):
-    """A borrower's newest loan in a cluster. `clusterId` and `borrower` name it."""
+    """A borrower's newest loan against its shares of one cluster."""
 
     cluster_id: int
     borrower: Account

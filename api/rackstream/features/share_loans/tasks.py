@@ -29,7 +29,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class ShareLoanTasks(TaskFinder):
-    """Collects, reprices and releases collateral. A search makes a few calls for each due loan."""
+    """Finds share loans whose income to collect, auction price to lower, or shares to release."""
 
     SEARCH_SECONDS = 60
     LOOP = "share-loans"
@@ -64,7 +64,7 @@ class ShareLoanTasks(TaskFinder):
     async def _due_steps(
         self, contract: ShareLoans, loan: LoanHistory, block: Block
     ) -> dict[str, Step]:
-        """The steps that are due, by purpose."""
+        """Find the transactions that are due for one loan, keyed by the task's purpose."""
         min_usd6, simulate = self.context.min_usd6, self.context.simulate
         if loan.is_released or loan.borrowed_usd6 < min_usd6:
             return {}

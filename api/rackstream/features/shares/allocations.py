@@ -1,4 +1,4 @@
-"""Lists of share allocations (see `rackstream.tables`)."""
+"""Reads a spreadsheet that lists how many shares to issue to each wallet."""
 
 from __future__ import annotations
 
@@ -36,11 +36,10 @@ _QUALIFIER = re.compile(
 def read_allocations(
     path: Path, layout: Layout = NO_LAYOUT, find: Callable[[str], Signer] = find_signer
 ) -> dict[Address, int]:
-    """Millionths of a share by wallet, from a table with the columns `wallet` and `shares`.
+    """Read a table with the columns `wallet` and `shares`. Returns millionths of a share.
 
-    A wallet is an address, or an alias that `find` knows. Raises InvalidInput with row and value;
-    Duplicated for a wallet that is listed twice, Incoherent if a row "Total" is not the sum of the
-    rows above, from the first or from an earlier total.
+    A wallet is an address, or an alias that `find` knows. Raises InvalidInput for a bad cell,
+    Duplicated for a repeated wallet, and Incoherent if a "Total" row does not match the rows above.
     """
     rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout)
     rows.unit_of("shares", {"": None, "shares": None})
@@ -81,7 +80,7 @@ def read_allocations(
 
 
 def _holder(wallet: str, row: int, rows: Rows, find: Callable[[str], Signer]) -> Address | None:
-    """Return the row's address; None for a totals row. A valid address overrides a Total label."""
+    """Parse a row's wallet, or return None if the row is a total and has no valid address."""
     if is_total(wallet):
         return None
     try:

@@ -1,4 +1,4 @@
-"""Applies at a platform's page for admission or test dollars, as a wallet in a browser would."""
+"""Applies for KYC admission or test dollars through a platform's admission service."""
 
 from __future__ import annotations
 

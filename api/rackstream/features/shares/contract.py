@@ -13,18 +13,18 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.types import UINT64_MAX, Address
 
 WHOLE: Final = UINT64_MAX
-"""The frozen amount that means all shares, including later ones, and their income."""
+"""As a frozen amount, this freezes the whole wallet: all shares, future ones, and income."""
 
 NEVER: Final = 2**40 - 1
 """The expiry of a pledge that lasts until its taker releases it."""
 
 
 TEST_COUNTRY: Final = 528
-"""The country of investors who are admitted without a check, for test money."""
+"""The country code given to investors who are admitted without a check on test platforms."""
 
 
 class InvestorClass(IntEnum):
-    """`investorClass` of an attestation."""
+    """The legal category of an investor. A share can have a different lock-up for each."""
 
     RETAIL = 1
     PROFESSIONAL = 2
@@ -32,14 +32,14 @@ class InvestorClass(IntEnum):
 
 
 class OrderKind(IntEnum):
-    """IEnforcement.OrderKind."""
+    """The kind of a legal order. Mirrors the enum IEnforcement.OrderKind."""
 
     FORCED_TRANSFER = 0
     RECOVERY = 1
 
 
 class OrderStatus(IntEnum):
-    """IEnforcement.OrderStatus."""
+    """The stage of a legal order. Mirrors the enum IEnforcement.OrderStatus."""
 
     NONE = 0
     PROPOSED = 1
@@ -50,7 +50,7 @@ class OrderStatus(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """IEnforcement.Order. `amount` is in 10⁻⁶ share, and 0 for a recovery."""
+    """A legal order to move shares (IEnforcement.Order). `amount` is 0 for a wallet recovery."""
 
     order_id: int
     cluster_id: int
@@ -66,8 +66,8 @@ class Order:
 
 @dataclass(frozen=True, slots=True)
 class HoldingLimits:
-    """IHoldingRules.HoldingLimits; 0 means no limit. `locked_until_day` has a day for each class of
-    investors, counted from 1970."""
+    """Limits on who may hold a share (IHoldingRules.HoldingLimits); 0 means no limit.
+    `locked_until_day` is the end of each investor class's lock-up, in days since 1970."""
 
     min_holding: int
     max_holding: int
@@ -77,7 +77,7 @@ class HoldingLimits:
 
 
 class HoldingRefusal(IntEnum):
-    """IHoldingRules.Refusal: why an account cannot send or receive shares."""
+    """The reason why an account cannot send or receive shares (IHoldingRules.Refusal)."""
 
     NONE = 0
     SENDER_BLOCKED = 1
@@ -92,7 +92,7 @@ class HoldingRefusal(IntEnum):
 
 
 def investor_id_of(reference: str, salt: str) -> bytes:
-    """A pseudonymous investor id: the first 16 bytes of keccak256(keccak256(salt), reference).
+    """Derive a pseudonymous investor id by hashing the KYC provider's salt and reference.
 
     Only the provider knows the salt, so nobody else can find an investor by guessing references.
     """
@@ -100,7 +100,7 @@ def investor_id_of(reference: str, salt: str) -> bytes:
 
 
 def attestation_struct(attestation: Attestation) -> dict[str, Any]:
-    """An attestation with Solidity's field names."""
+    """Convert an attestation to a dict with the Solidity struct's field names."""
     return {
         "wallet": attestation.wallet,
         "investorId": attestation.investor_id,

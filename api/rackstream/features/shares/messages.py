@@ -51,7 +51,7 @@ def describe_limits(limits: HoldingLimits) -> str:
 
 
 def describe_rules(rules: Rules, how_to_apply: str) -> Iterator[str]:
-    """The limits in force and the scheduled ones, in lines."""
+    """Describe a share's current and scheduled holding limits, line by line."""
     yield f"investors in cluster {rules.cluster_id}: {rules.holders}"
     countries = f": {listed(rules.excluded_countries)}" if rules.excluded_countries else ""
     yield f"in force: {describe_limits(rules.limits)}{countries}"
@@ -81,7 +81,7 @@ def order_terms(order: Order) -> list[str]:
 
 
 def describe_reference(order: Order) -> str:
-    """An order's legal document: a digest, or a short text."""
+    """Format an order's reference to its legal document, as text if printable or else as hex."""
     text = order.reference.rstrip(b"\0").decode(errors="replace")
     is_text = text.isprintable() and "\ufffd" not in text
     return f"Reference: {f'“{text}”' if is_text else to_hex(order.reference)}"

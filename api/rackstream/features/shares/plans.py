@@ -1,6 +1,6 @@
-"""Admitting investors; issuing, limiting, pledging and freezing shares; legal orders.
+"""Plans admissions, share issues, holding limits, pledges, freezes and legal orders.
 
-Amounts are in 10⁻⁶ share, and times are Unix seconds.
+Amounts are in millionths of a share, and times are Unix seconds.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ async def admit(
     attestation: Attestation,
     sign: Callable[[Mapping[str, Any]], Signature],
 ) -> Plan:
-    """Submit an attestation. The provider's `sign` is called only if all other checks pass."""
+    """Plan to admit a wallet. The provider's `sign` is called only if all other checks pass."""
     identity, struct = platform.identity, attestation_struct(attestation)
     if await identity.attestation_of(attestation.wallet) == attestation:
         return Plan(note=f"{attestation.wallet} already has this attestation")
@@ -71,7 +71,7 @@ async def admit(
 async def revoke(
     platform: Platform, officer: Address, wallet: Address, *, only_wallet: bool = False
 ) -> Plan:
-    """Revoke the attestations of a wallet's investor, or only that of the wallet."""
+    """Plan to revoke the admission of all of an investor's wallets, or of this wallet only."""
     investor_id, wallets = await reader.read_investor(platform, wallet)
     if only_wallet:
         wallets = (wallet,)
@@ -89,7 +89,7 @@ async def revoke(
 async def issue(
     platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
 ) -> Plan:
-    """Issue shares until each wallet has received its allocation.
+    """Plan to issue the shares that each wallet still lacks of its allocation.
 
     Allocations are totals, so the same list can be used again, also extended or with higher
     numbers. Raises Conflict if a wallet has received more: issued shares cannot be taken back.
@@ -160,10 +160,10 @@ def _limit(name: str, value: int | None, default: int, maximum: int) -> int:
 async def set_limits(
     platform: Platform, issuer: Address, cluster_id: int, change: LimitChange
 ) -> Plan:
-    """Schedule a change. It takes effect at once if it only loosens limits or no share is issued.
+    """Plan to change holding limits. Tighter ones need notice once shares are issued.
 
-    Scheduled limits that the change does not mention stay scheduled, but their notice starts
-    again: the contract has one schedule for limits and one for countries.
+    Scheduled limits that the change does not mention stay scheduled, but their notice starts again:
+    the contract has one schedule for limits and one for countries.
     """
     identity, share = platform.identity, await platform.share(cluster_id)
     rules = await reader.read_rules(platform, cluster_id)
@@ -190,7 +190,7 @@ async def set_limits(
 
 
 async def apply_limits(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Put scheduled limits in force whose notice is over."""
+    """Plan to put scheduled holding limits in force, once their notice period has ended."""
     share = await platform.share(cluster_id)
     text = f"Put the scheduled limits of cluster {cluster_id} in force."
     return Plan.of(platform.identity.step("applyRules", share.address, text=text))
@@ -225,7 +225,7 @@ async def pledge(
     until: int | None = None,
     assignment: tuple[int, Address] | None = None,
 ) -> Plan:
-    """Pledge `amount` more shares. `assignment` is (shares, payee): the payee gets their income."""
+    """Plan to pledge `amount` more shares. `assignment` (shares, payee) redirects their income."""
     share = await platform.share(cluster_id)
     text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
     if until is None:
@@ -253,7 +253,7 @@ async def pledge(
 async def release(
     platform: Platform, taker: Address, cluster_id: int, owner: Address, amount: int | None = None
 ) -> Plan:
-    """Release shares that `owner` pledged to the taker, by default all. Raises NotFound."""
+    """Plan to release shares that `owner` pledged to `taker`, by default all. Raises NotFound."""
     share = await platform.share(cluster_id)
     held = (await share.encumbrance_of(owner, taker)).amount
     if held == 0:
@@ -282,7 +282,7 @@ async def freeze(
     amount: int,
     reference: bytes,
 ) -> Plan:
-    """Raise the frozen amount to `amount`. WHOLE freezes all shares and their income."""
+    """Plan to raise a wallet's frozen shares to `amount`. WHOLE also freezes their income."""
     text = f"Freeze {messages.describe_frozen(amount)} of {wallet} in cluster {cluster_id}."
     plan = await _enforce(platform, "freeze", cluster_id, wallet, amount, reference, text=text)
     return replace(plan, terms=["The freeze expires unless the trustee confirms it in time."])
@@ -337,7 +337,7 @@ async def propose_recovery(
     replacement: Address,
     reference: bytes,
 ) -> Plan:
-    """Propose to move everything from a lost wallet to another one of the same investor."""
+    """Plan an order that moves everything from a lost wallet to its investor's new one."""
     text = f"Propose to move all that {lost} has in cluster {cluster_id} to {replacement}."
     arguments = cluster_id, lost, replacement, reference
     return await _enforce(platform, "proposeRecovery", *arguments, text=text)
@@ -357,7 +357,7 @@ async def act_on_order(
 
 
 async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
-    """Confirm the freeze of an order's shares, if it would expire before the order is due."""
+    """Return a step that confirms the shares' freeze, if it would expire before the order."""
     enforcement, arguments = platform.contract("Enforcement"), (order.cluster_id, order.owner)
     held = await enforcement.read("freezeOf", *arguments)
     is_expiring = held.confirmedAmount < order.amount <= held.amount
@@ -370,7 +370,7 @@ async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
 
 
 async def _move_vault_shares(platform: Platform, cluster_id: int, lost: Address) -> list[Step]:
-    """The steps that move a lost wallet's claims on loans to its replacement."""
+    """Return the steps that move a lost wallet's parts of loans to its replacement."""
     vehicle = await find_vehicle(platform, cluster_id)
     addresses = await vehicle.read("facilities") if vehicle else ()
     return [

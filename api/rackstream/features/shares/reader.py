@@ -1,4 +1,4 @@
-"""Admissions, issued shares, holding limits, pledges and legal orders, as they are now."""
+"""Reads admissions, issued shares, holding limits, pledges and legal orders."""
 
 from __future__ import annotations
 
@@ -55,8 +55,8 @@ async def new_attestation(
     investor_class: int,
     seconds: int,
 ) -> Attestation:
-    """An attestation that is valid from now. It is newer than the wallet's last attestation or
-    revocation, which may be in the newest block."""
+    """Build an attestation that is valid from now for `seconds`. Its date is after the wallet's
+    last attestation or revocation, as the contract requires."""
     known = await platform.identity.attestation_of(wallet)
     revoked_at = await platform.identity.read("investorRevokedAt", investor_id)
     newest = await platform.client.block()
@@ -85,7 +85,7 @@ async def read_investor(platform: Platform, wallet: Address) -> tuple[bytes, tup
 
 
 async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
-    """All shares that were ever issued, by wallet, in 10⁻⁶ share."""
+    """Sum the shares ever issued to each wallet, in millionths of a share."""
     share = await platform.share(cluster_id)
     recorded = platform.deployment.shares.get(cluster_id)
     issued: Counter[Address] = Counter()
@@ -101,7 +101,7 @@ async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
 async def transfer_refusal(
     platform: Platform, cluster_id: int, owner: Address, to: Address, amount: int
 ) -> str | None:
-    """The contract's reason for refusing a transfer; None if it is possible."""
+    """Return the reason why a share transfer would be refused, or None if it is possible."""
     await platform.cluster(cluster_id)
     reason: str = await platform.contract("HolderDesk").read(
         "whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK
@@ -167,13 +167,13 @@ async def read_order(platform: Platform, order_id: int, block: At = "latest") ->
 
 
 async def read_orders(platform: Platform) -> list[Order]:
-    """Every order, newest first."""
+    """List all legal orders, newest first."""
     count = await platform.contract("Enforcement").read("orderCount")
     return [await read_order(platform, order_id) for order_id in range(count, 0, -1)]
 
 
 class OpenOrderReader:
-    """Finds the legal orders that can still be executed. Without orders, it makes only one call."""
+    """Finds the legal orders that are not yet executed, cancelled or expired."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -183,7 +183,7 @@ class OpenOrderReader:
             self._events = FollowedEvents(contract, ["OrderProposed"], record.block)
 
     async def of(self, block: Block, owner: Address) -> list[Order]:
-        """The orders against a wallet, oldest first."""
+        """List the open legal orders against a wallet, oldest first."""
         return await self._open(block, lambda order: order.owner == owner)
 
     async def recoveries_to(self, block: Block, replacement: Address) -> list[Order]:
@@ -191,7 +191,7 @@ class OpenOrderReader:
         return await self._open(block, lambda order: (order.to, order.kind) == wanted)
 
     async def transfers(self, block: Block, cluster_id: int) -> list[Order]:
-        """A cluster's forced transfers, oldest first."""
+        """List a cluster's open forced transfers, oldest first."""
         wanted = cluster_id, OrderKind.FORCED_TRANSFER
         return await self._open(block, lambda order: (order.clusterId, order.kind) == wanted)
 

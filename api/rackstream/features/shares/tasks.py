@@ -1,7 +1,7 @@
-"""The keeper releases an expired pledge whose income still goes to somebody else.
+"""The keeper releases expired pledges that still divert their owner's income.
 
-The pledge's income over 30 days must be large enough. Other expired pledges only prevent their
-owners from selling, and the owners can release them.
+It skips those with little income. Other expired pledges only prevent their owners from selling, and
+the owners can release them.
 """
 
 from __future__ import annotations

@@ -108,7 +108,7 @@ async def buy(run: Run, **terms: Any) -> None:
 @click.option("--shares", type=SHARES, help="How many. Default: all that are left.")
 @again_option
 async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
-    """Trade with the maker of an offer.
+    """Accept a specific offer to buy or sell shares.
 
     If the trade would be refused, the command names the nearest numbers of shares that would pass.
     """

@@ -11,7 +11,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True, slots=True)
 class ShareOffer:
-    """IShareMarket.ShareOffer. Quantities are in 10⁻⁶ shares; the price is per whole share."""
+    """An offer to buy or sell (IShareMarket.ShareOffer). `shares` is in millionths of a share."""
 
     maker: Address
     taker: Address
@@ -37,11 +37,11 @@ class ShareOffer:
         return -(-scaled // UNIT) if self.is_sale else scaled // UNIT
 
     def shares_for(self, usd6: int) -> int:
-        """The most shares whose quote is at most `usd6`."""
+        """Compute the most shares, in millionths, that `usd6` pays for at this offer's price."""
         return (usd6 * UNIT + (0 if self.is_sale else UNIT - 1)) // self.price_usd6
 
 
 class ShareMarket(Contract):
-    """contracts/market/interfaces/IShareMarket.sol."""
+    """Client for the contract on which holders trade shares (IShareMarket.sol)."""
 
     ABI = "ShareMarket"

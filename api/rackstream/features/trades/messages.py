@@ -1,4 +1,4 @@
-"""Trades and their refusals in words. The terminal and the page show the same sentences."""
+"""User-facing sentences about trades: summaries, price warnings and refusals."""
 
 from __future__ import annotations
 
@@ -25,8 +25,7 @@ BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller.
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
 FAR_PERCENT: Final = 20
-"""A price this far from the market may be a typing error, and triggers a warning. An order takes no
-offer that is further away."""
+"""A price this many per cent from the market gets a warning, and market orders skip it."""
 
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
@@ -75,8 +74,8 @@ def describe_take(offer: ShareOffer, units: int) -> str:
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Return warnings for a new offer that crosses the market. Also warn if its price is far from
-    the opposite side's price or from the last trade."""
+    """Warn if a new offer's price is far from the market, or if an existing offer already gives a
+    price as good."""
     warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
     best = quotes.bid if offer.is_sale else quotes.ask
     if best and best.terms.maker != offer.maker:
@@ -152,7 +151,7 @@ def _unfilled(order: Order, takes: Sequence[Take]) -> str:
 
 
 def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
-    """The reference price of one side of the market; in a thin market, its best offer."""
+    """Return the ask or bid price under its label. In a thin market, use the best offer's."""
     name, usd6, best = (
         ("lowest ask", quotes.ask_usd6, quotes.ask)
         if is_sale
@@ -178,7 +177,7 @@ def _lot(offer: ShareOffer, units: int) -> str:
 
 
 def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
-    """Describe the result of a transaction of `account` from its events of the ShareMarket."""
+    """Describe what a ShareMarket transaction did for `account`, from its events."""
     for event in events:
         fields = event.fields
         if event.name == "Traded":
@@ -190,7 +189,7 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
 
 
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
-    """Reword an answer of `HolderDesk.whyNot`, which is about transfers, for a trade."""
+    """Reword the contract's reason for refusing a transfer in terms of seller and buyer."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
     if "not attested" in why_not and receiver == "buyer":
         text += f" {HOW_TO_APPLY}"

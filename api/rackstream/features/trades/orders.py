@@ -1,4 +1,4 @@
-"""An order to buy or sell at once, and the trades that fill it from the best offers."""
+"""Market orders, which buy or sell shares at once from the best offers."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rackstream.formatting import CENT
 
 @dataclass(frozen=True, slots=True)
 class Take:
-    """One trade: `units` of an offer, in 10⁻⁶ shares."""
+    """A planned trade that takes `units` (millionths of a share) from one offer."""
 
     offer: CoveredOffer
     units: int
@@ -31,8 +31,8 @@ def units_of(takes: Iterable[Take]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """An order for `amount`: 10⁻⁶ dollars if `is_in_dollars`, otherwise 10⁻⁶ shares. With
-    `offer_id`, it takes only from the offer whose id begins with these digits."""
+    """A market order. `amount` is in millionths of a dollar if `is_in_dollars`, else of a share.
+    `offer_id`, if set, limits it to the offer whose id begins with these digits."""
 
     cluster_id: int
     is_purchase: bool

@@ -80,7 +80,7 @@ class TradePlanner:
         self._coin = platform.stablecoin
 
     async def post(self, maker: Address, draft: OfferDraft) -> Plan:
-        """Post an offer that the maker's wallet covers now."""
+        """Plan to post an offer. The maker must have the shares or dollars now."""
         _check_draft(draft)
         share = await self._traded_share(draft.cluster_id)
         now, posted = await self._platform.now(), await self._posted()
@@ -121,7 +121,7 @@ class TradePlanner:
         )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
-        """Trade `units` of an offer; if None, all that is left."""
+        """Plan to take `units` of an offer, or all that is left if that is None."""
         offer, now = await self._find(offer_id), await self._platform.now()
         terms, units = offer.terms, offer.left if units is None else units
         share = await self._traded_share(terms.cluster_id)
@@ -155,7 +155,7 @@ class TradePlanner:
         )
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
-        """Buy or sell at once from the best offers. Returns the plan and its trades."""
+        """Plan a market order against the best offers. Returns the plan and its trades."""
         cluster_id, in_words = order.cluster_id, price if order.is_in_dollars else share_count
         require_ranges(TradeRefused, ("amount", order.amount, 1, UINT64_MAX, in_words))
         share, now = await self._traded_share(cluster_id), await self._platform.now()
@@ -200,8 +200,8 @@ class TradePlanner:
         return plan, takes
 
     async def still_open(self, units: Mapping[bytes, int]) -> list[Take]:
-        """Rebuild the trades that a page has shown, from `units` by offer. Raises TradeRefused
-        unless all are still possible, and all are purchases or all are sales in one cluster."""
+        """Rebuild the trades that a page showed, from `units` by offer id. Raises TradeRefused
+        unless all are still possible, and are either all purchases or all sales in one cluster."""
         book, now = await self._book(), await self._platform.now()
         posted = [book.offers[key] for key in units if key in book.offers]
         found = await self._offers.covered([row for row in posted if row.is_open(now)], NEXT_BLOCK)
@@ -288,7 +288,7 @@ class TradePlanner:
         return await self._allow(account, share, units, offered, share_count)
 
     async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
-        """The step that approves this amount for the market; None if it is already approved."""
+        """Build the approval for this cost plus the buyer's open bids, if one is needed."""
         bids = await self._open_offers(buyer, await self._platform.now(), is_sale=False)
         offered = sum(bid.terms.quote_usd6(bid.left) for bid in bids)
         return await self._allow(buyer, self._coin, cost_usd6, offered, price)
@@ -310,7 +310,7 @@ class TradePlanner:
         offered: int,
         in_words: Callable[[int], str],
     ) -> Step | None:
-        """Plan an approval. One allowance covers all of an account's trades and open offers."""
+        """Build an approval for `amount` plus `offered`, since open offers share the allowance."""
         total = offered + amount
         if await token.read("allowance", account, self.market.address) >= total:
             return None
@@ -382,7 +382,7 @@ def _check_draft(draft: OfferDraft) -> None:
 
 
 class TradeCheck:
-    """Checks a taker's trade with one offer. `makers_funds` is the maker's usable balance.
+    """Checks whether a taker can trade with one offer, and finds quantities that would pass.
 
     `is_later` marks an order's later trades, which need not reach the minimum holding on their own.
     """
@@ -461,8 +461,7 @@ class TradeCheck:
 
 
 async def money_obstacle(coin: Stablecoin, *parties: Address) -> str | None:
-    """Return the reason a transfer would fail, or None. Some stablecoins have no pause or
-    blocklist."""
+    """Return a reason if the stablecoin is paused or has blocked a party, else None."""
     with suppress(ContractReverted, UndecodableAnswer):
         if await coin.is_paused():
             return words.PAUSED
@@ -482,7 +481,7 @@ _Offer = TypeVar("_Offer", bound=_Identified)
 
 
 def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> _Offer:
-    """The only offer whose id starts with these digits. Raises `refusal`."""
+    """Find the one offer whose id starts with the digits in `text`. Raises `refusal`."""
     digits = _OFFER_ID.fullmatch(text.strip().lower())
     if digits is None:
         raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
@@ -519,7 +518,7 @@ async def holding_bounds(
 async def nearest_passing(
     units: int, bounds: Iterable[int], obstacle: Callable[[int], Awaitable[str | None]]
 ) -> list[int]:
-    """The next smaller and the next larger quantity that would pass, if there are any.
+    """Find the nearest smaller and larger quantities for which `obstacle` reports no problem.
 
     Each rule allows one or two ranges of quantities, so only the ranges' `bounds` are tried.
     """

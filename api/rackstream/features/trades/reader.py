@@ -77,10 +77,10 @@ class ShareTrade:
 
 @dataclass(frozen=True, slots=True)
 class Quotes:
-    """A cluster's best offers that are covered and open to anyone, and its prices.
+    """A cluster's market prices, and its best funded public offers to sell and to buy.
 
     Attributes:
-        ask_usd6, bid_usd6: The worst price in the best offers that together reach REAL_USD6.
+        ask_usd6, bid_usd6: The price at which shares for REAL_USD6 can be bought, or sold.
         last_usd6: The price of the last trade of that size. It can still be manipulated.
     """
 
@@ -159,7 +159,7 @@ class TradeBook:
 
 
 class ShareOfferReader:
-    """Reads a deployment's ShareMarket. Without one, there are no offers and no trades."""
+    """Reads share offers and trades. Finds none if the platform has no ShareMarket contract."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -178,7 +178,7 @@ class ShareOfferReader:
         return await self._events.time_of(event)
 
     async def book(self, block: int, now: int, cluster_id: int | None = None) -> list[CoveredOffer]:
-        """The offers that are open at the second `now`, in the order of `covered`."""
+        """List the offers open at time `now`, with how much of each its maker can fund."""
         return await self.covered((await self.history(block)).open_offers(now, cluster_id), block)
 
     async def history(self, block: int) -> TradeBook:
@@ -192,8 +192,8 @@ class ShareOfferReader:
         is_sale: bool,
         taker: Address | None = None,
     ) -> AsyncIterator[CoveredOffer]:
-        """Yield a cluster's open offers of one side that `taker` (default: anyone) can take, the
-        best first. A maker's funds are read lazily, and are shared between its offers."""
+        """Yield the sell or buy offers that `taker` (default: anyone) can take, best price first. A
+        maker's balance is read only when needed, and is divided among its offers."""
         side = [
             offer
             for offer in offers
@@ -229,7 +229,7 @@ class ShareOfferReader:
         return Quotes(ask, bid, ask_usd6, bid_usd6, last_usd6)
 
     async def _sets_prices(self, offer: CoveredOffer, block: At) -> bool:
-        """Whether an ordinary investor can take the offer's smallest trade."""
+        """Whether the offer's minimum trade is small enough to count towards market prices."""
         platform, terms = self._platform, offer.terms
         if not (smallest := min(terms.min_shares, offer.left)):
             return True
@@ -238,8 +238,8 @@ class ShareOfferReader:
         return terms.quote_usd6(smallest) <= _MAX_SMALLEST_USD6 and not 0 < limit < smallest
 
     async def covered(self, offers: Sequence[PostedShareOffer], block: At) -> list[CoveredOffer]:
-        """Compute how much of each offer its maker can cover. Sort by cluster: sales, then
-        purchases. The best price comes first, and offers that are not covered come last."""
+        """Compute how much of each offer its maker can fund. Sorts by cluster, then sell before buy
+        offers, funded before unfunded, public before reserved, and by price."""
         # Each maker's funds are read once, however many offers it has.
         sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(
@@ -279,13 +279,12 @@ class ShareOfferReader:
     async def trades(
         self, cluster_id: int, block: int, limit: int | None = None, before: int | None = None
     ) -> list[ShareTrade]:
-        """A cluster's trades with a number below `before`, newest first."""
         return await self.trades_in(await self.history(block), cluster_id, limit, before)
 
     async def trades_in(
         self, book: TradeBook, cluster_id: int, limit: int | None, before: int | None
     ) -> list[ShareTrade]:
-        """A cluster's trades in `book` with a number below `before`, newest first."""
+        """List up to `limit` of a cluster's trades with a number below `before`, newest first."""
         events = book.trades.of(cluster_id)
         newest = len(events) if before is None else min(len(events), before - 1)
         return [
@@ -303,7 +302,7 @@ class ShareOfferReader:
         ]
 
     async def last_real_trade(self, cluster_id: int, block: int) -> ShareTrade | None:
-        """The newest trade of REAL_USD6 or more."""
+        """Find the cluster's newest trade that was large enough to set a price (REAL_USD6)."""
         book = await self.history(block)
         before = book.last_real.get(cluster_id, 0) + 1
         return next(iter(await self.trades_in(book, cluster_id, 1, before)), None)
@@ -335,14 +334,14 @@ def _trade(number: int, event: DecodedEvent, time: int) -> ShareTrade:
 
 
 class TradeCache:
-    """Offers and trades for pages and the API: each is read once for a block."""
+    """Caches share offers and trades by block, for the pages and the REST API."""
 
     def __init__(self, platform: Platform) -> None:
         self.reader = ShareOfferReader(platform)
 
     @cached()
     async def offers(self, block: Block, cluster_id: int) -> list[CoveredOffer]:
-        """A cluster's open offers, in the order of `ShareOfferReader.covered`."""
+        """List a cluster's open offers, with how much of each its maker can fund."""
         offers = (await self.book(block)).open_offers(block.time, cluster_id)
         return await self.reader.covered(offers, block.number)
 
@@ -367,7 +366,6 @@ class TradeCache:
     async def trades(
         self, block: Block, cluster_id: int, limit: int, before: int | None = None
     ) -> list[ShareTrade]:
-        """A cluster's trades with a number below `before`, newest first."""
         return await self.reader.trades_in(await self.book(block), cluster_id, limit, before)
 
     @cached(BLOCKS_KEPT)

@@ -48,14 +48,14 @@ def written_takes(takes: Iterable[Take]) -> str:
 
 
 def parse_takes(text: str) -> dict[bytes, int]:
-    """Decode the result of `written_takes` into units by offer."""
+    """Decode the trades that a page sends back, as a number of shares for each offer id."""
     return {bytes.fromhex(offer): int(units) for offer, units in _TAKE.findall(text)}
 
 
 async def priced_clusters(
     site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
 ) -> list[PricedCluster]:
-    """Read the prices of clusters with a site's readers."""
+    """Read the market prices and yields of clusters, using the site's caches."""
     return await read_prices(
         site.get(TradeCache), site.get(PayerReader), site.find(IndexQueries), reading, clusters
     )
@@ -91,7 +91,7 @@ async def get_order(request: Request, address: str, takes: str = "") -> Response
 
 @routes.wallet("/quote")
 async def get_quote(request: Request, address: str) -> Response:
-    """The total of an order, while it is typed. It does not check the holding rules."""
+    """Return an order's total as the user types it. Holding rules are not checked."""
     site, order = site_of(request), _order(request)
     reading, trades = await site.get(ChainReader).since(since_block(request)), site.get(TradeCache)
     cluster_id, taker = reading.known(order.cluster_id), parse_address(address, "address")
@@ -104,7 +104,7 @@ async def get_quote(request: Request, address: str) -> Response:
 
 
 def _order(request: Request) -> Order:
-    """Parse an order from the ticket's fields. An amount such as "$500" overrides `unit`."""
+    """Parse an order from the trade form's fields. An amount such as "$500" overrides `unit`."""
     field = defaultdict(str, request.query_params)
     amount = field["amount"]
     is_in_dollars = "$" in amount or (field["unit"] == "dollars" and "share" not in amount)
@@ -149,7 +149,6 @@ async def get_post_offer(
 
 @routes.wallet("/cancel-offer")
 async def get_cancel_offer(request: Request, address: str, offer: str = "") -> Response:
-    """The transaction that cancels an offer."""
     maker = parse_address(address, "address")
     return await next_step(request, await _planner(request).cancel(maker, chosen(offer)))
 
@@ -158,9 +157,8 @@ async def get_cancel_offer(request: Request, address: str, offer: str = "") -> R
 async def get_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """Sales, then purchases, the best price first. Reserved offers follow the public ones, and
-    those that are not covered come last. Pages of different blocks can overlap or leave a gap.
-    """
+    """Returns sell offers, then buy offers. Each side has public, then reserved, then unfunded
+    offers, the best price first. Pages of different blocks can overlap or leave a gap."""
     reading = await site_of(request).get(ChainReader).latest()
     book = await site_of(request).get(TradeCache).offers(reading.block, reading.known(cluster_id))
     offering = await site_of(request).get(OfferingCache).offering(reading, cluster_id)
@@ -181,7 +179,7 @@ async def get_trades(
     before: BeforeQuery = UINT32_MAX,
     limit: LimitQuery = 50,
 ) -> Response:
-    """Trades are sorted newest first."""
+    """Returns the trades of a cluster's shares, newest first."""
     cache = site_of(request).get(TradeCache)
     reading = await site_of(request).get(ChainReader).latest()
     trades = await cache.trades(reading.block, reading.known(cluster_id), limit, before)
@@ -195,8 +193,9 @@ async def get_trades(
 
 @routes.api("/v1/clusters/{id}/yield", YieldAnswer, "Get a share's price and yield", 404)
 async def get_yield(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """The holders' income of the last 30 days, scaled to a year, ÷ the price of all shares. For a
-    younger cluster, and on a server without a database, the period begins when it went live."""
+    """Returns a share's price and yield. The yield is the holders' income of the last 30 days,
+    scaled to a year and divided by the price of all shares. For a younger cluster, or on a server
+    without a database, the period begins when the cluster went live."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     priced = await priced_cluster(site, reading, reading.known(cluster_id))

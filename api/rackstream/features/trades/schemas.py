@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class ListedShareOffer(Model):
-    """`maker` to `salt` are the fields of the offer that `ShareMarket.take` expects, in order."""
+    """An offer to buy or sell shares. Pass `maker` to `salt`, in order, to `ShareMarket.take`."""
 
     offer_id: Hash
     maker: Account
@@ -61,7 +61,7 @@ class TradesAnswer(Model):
 
 
 class MeasuredYield(Model):
-    """`yieldBps` = `incomeUsd6` × 365 days ÷ (`until` − `since`) ÷ `valueUsd6`."""
+    """A share's yearly yield: `incomeUsd6` × 365 days ÷ (`until` − `since`) ÷ `valueUsd6`."""
 
     since: int
     until: int

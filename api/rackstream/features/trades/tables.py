@@ -49,7 +49,7 @@ def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
 
 
 def price_cells(priced: PricedCluster) -> tuple[str, str]:
-    """A share's price and its yield. Without an index, the yield is that since going live."""
+    """Format a share's price and its yearly yield as two table cells."""
     usd6, found = priced.price_usd6, priced.share_yield
     if found is None:
         return price(usd6) if usd6 else "–", "–"

@@ -1,4 +1,4 @@
-"""A share's price and yield. Amounts are in 10⁻⁶ dollars.
+"""Computes a share's price and yield. Amounts are in 10⁻⁶ dollars.
 
 1. The income is what the waterfall assigned to the holders in the last 30 days. For a younger
    cluster, and without the index, the period begins when the cluster went live. What related
@@ -37,7 +37,7 @@ YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
 
 @dataclass(frozen=True, slots=True)
 class ShareYield:
-    """The holders' income in the `seconds` before the Unix second `until`, against a price."""
+    """A share's yield: the holders' income over `seconds`, relative to the price of all shares."""
 
     income_usd6: int
     seconds: int
@@ -62,8 +62,7 @@ class ShareYield:
 
     @property
     def write_off_bps(self) -> int | None:
-        """Return the yearly write-off in basis points, rounded up; None after the hardware's
-        life."""
+        """The hardware's yearly loss of value in basis points; None once its life has ended."""
         left = self.life_left_seconds
         return -(-YEAR_SECONDS * BPS // left) if left > 0 else None
 
@@ -74,8 +73,9 @@ class ShareYield:
 
 @dataclass(frozen=True, slots=True)
 class PricedCluster:
-    """A cluster and its market prices. `earlier_usd6` is the holders' total income as of 30 days
-    ago; None if the yield's period starts at going live. `income` is None while it loads."""
+    """A cluster with its market prices and the income figures for its yield. `earlier_usd6` is the
+    holders' total income 30 days ago, or None if the yield is measured since going live. `income`
+    is None while it loads."""
 
     cluster: ClusterPage
     quotes: Quotes
@@ -91,7 +91,7 @@ class PricedCluster:
         return self.yield_at(self.price_usd6)
 
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
-        """The yield at a price. None without a price, in the first hour, or if not in operation."""
+        """Compute the yield at a share price; None without a price or an hour of operation."""
         reading, now = self.cluster.reading, self.cluster.now
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):

@@ -45,7 +45,7 @@ async def list_proposals(run: Run, cluster_id: int) -> None:
 @vote.reads("waiting", has_account=True)
 @click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
 async def waiting(run: Run, owner: Address | None) -> None:
-    """List the votes of all clusters that wait for an address. Default: your account."""
+    """List the proposals on which an address has yet to vote. Default: your account."""
     from rackstream.features.votes.messages import describe_waiting
     from rackstream.features.votes.reader import VoteReader
     from rackstream.features.votes.schemas import due_votes_answer
@@ -63,7 +63,7 @@ async def waiting(run: Run, owner: Address | None) -> None:
 @cluster_argument
 @click.option("--to", type=Wallet(), help="Who votes with your shares. Default: you.")
 async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
-    """Give your shares a vote. This must be done before a proposal's snapshot."""
+    """Activate your shares' votes by delegating them. Do this before voting on a proposal opens."""
     from rackstream.features.votes import plans
 
     plan = await plans.delegate(run.platform, run.address, cluster_id, to or run.address)
@@ -73,7 +73,7 @@ async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
 @vote.sends("undelegate", signer="the holder")
 @cluster_argument
 async def undelegate(run: Run, cluster_id: int) -> None:
-    """End your delegation, which makes transfers cheaper. Past snapshots still count."""
+    """End your delegation, which makes transfers cheaper. Running votes are not affected."""
     from rackstream.chain.contracts import ZERO_ADDRESS
     from rackstream.features.votes import plans
 
@@ -129,7 +129,7 @@ async def propose(
 @_proposal_argument
 @click.argument("choice", type=click.Choice(["for", "against", "abstain"]))
 async def cast(run: Run, cluster_id: int, proposal: str, choice: str) -> None:
-    """Vote. PROPOSAL is its id, as `vote list` shows it."""
+    """Vote on a proposal. PROPOSAL is its id, as `vote list` shows it."""
     from rackstream.features.votes import plans
 
     plan = await plans.cast(run.platform, run.address, cluster_id, proposal, choice)
@@ -140,9 +140,9 @@ async def cast(run: Run, cluster_id: int, proposal: str, choice: str) -> None:
 @cluster_argument
 @_proposal_argument
 async def execute(run: Run, cluster_id: int, proposal: str) -> None:
-    """Execute an accepted proposal. A keeper does this too.
+    """Execute an accepted proposal. Keepers do this too.
 
-    Its calls then count as the holders' answer: `consent list` shows what they still wait for.
+    This records the holders' consent or objection. `consent list` shows who else must still agree.
     """
     from rackstream.features.votes import plans
 
@@ -153,7 +153,7 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
 @vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
-    """Give the sponsor's seat to the holders, in a cluster before contract release 0.4.0."""
+    """Let holders vote in a cluster before contract release 0.4.0, by making them its sponsor."""
     from functools import partial
 
     from rackstream.features.loans.messages.calls import describe_state, short_id

@@ -1,4 +1,4 @@
-"""The calls of a proposal: what the holders decide, in words and in dollars.
+"""Describes what each call of a proposal would do, in words and in dollars.
 
 All words come from the calldata and the chain. None comes from the proposer's text.
 """
@@ -42,7 +42,7 @@ _ALONE: Final[Mapping[CallKind | None, str]] = {
         "This takes 14 days after the vote, unless the trustee or the lenders’ agent objects."
     ),
 }
-"""The calls that holders can decide without the offices, under the rules of release 0.4.0."""
+"""The rule to show for each call that holders can decide alone in release 0.4.0."""
 
 _PASSED_IN_SILENCE: Final = frozenset(
     {CallKind.WIND_UP, CallKind.REFINANCE, CallKind.DECLARE_RELATED, CallKind.APPOINT_OPERATOR}
@@ -84,7 +84,7 @@ class DecisionReader:
     block: Block
 
     async def read(self, data: bytes, *, is_open: bool = True) -> Decision:
-        """Describe one call. The governor allows only `consent` and `requestTrustee`."""
+        """Describe one call of a proposal: an answer to a Vehicle's call, or a trustee request."""
         outer = VehicleCall(self.vehicle.address, data)
         if request := outer.arguments("HolderGovernor", "requestTrustee"):
             return Decision(
@@ -230,7 +230,7 @@ class DecisionReader:
 
 
 def _rule_of(kind: CallKind | None, agrees: bool) -> str:
-    """Say which offices also decide on a call, in a Vehicle that keeps the promises."""
+    """Describe who else must agree to a kind of call, under the rules since release 0.5.0."""
     if not agrees:
         return "This withdraws an earlier yes, and has no other effect."
     if kind is CallKind.CANCEL_TRANSFERS:

@@ -26,7 +26,7 @@ MAX_TEXT: Final = 2_000
 
 
 def short_id(proposal_id: int) -> str:
-    """The first digits of a proposal's id, by which users name it."""
+    """Abbreviate a proposal's id to the eight hex digits that commands show."""
     return f"0x{proposal_id:064x}"[:10]
 
 
@@ -93,7 +93,7 @@ def describe_objection(due: DueObjection) -> str:
 
 
 def describe_waiting(vote: Waiting) -> str:
-    """Describe a vote or an objection that waits for an account, with its command."""
+    """Describe a vote or objection that an account has yet to make, with the command for it."""
     if isinstance(vote, DueObjection):
         command = f"vote propose {vote.cluster_id} --object {calls.short_id(vote.call.id)}"
         return f"Cluster {vote.cluster_id}: {describe_objection(vote)} Run `rackstream {command}`"

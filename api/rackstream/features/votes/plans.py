@@ -1,4 +1,4 @@
-"""Plans delegations, proposals and votes, and the hand-over of an old Vehicle's sponsor seat."""
+"""Plans delegations, proposals and votes, and adds voting to Vehicles that predate it."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ from rackstream.formatting import shares, utc
 from rackstream.types import Address
 
 _DELEGATION_SECONDS: Final = 30
-"""The longest wait for a new delegation to count."""
+"""How long to wait for the block from which a new delegation counts."""
 
 _PROCEDURE: Final = (
     "Holders have 3 days to delegate, then 7 days to vote. The proposal needs more votes for than"
@@ -108,7 +108,7 @@ async def propose(
     wanted: Sequence[Answer | TrusteeRequest],
     text: str,
 ) -> Plan:
-    """Make a proposal, unless the same one is open. A holder first delegates to itself.
+    """Plan a proposal, unless the same one is open. A holder may first delegate to itself.
 
     Raises InvalidInput for too long a text, and VoteRefused if the proposer has too few votes.
     """
@@ -148,10 +148,7 @@ async def propose(
 async def cast(
     platform: Platform, voter: Address, cluster_id: int, prefix: str, choice: str
 ) -> Plan:
-    """Vote on the proposal whose id begins with `prefix`. `choice` is one of CHOICES.
-
-    Raises NotFound, VoteRefused.
-    """
+    """Plan a vote on the proposal whose id begins with `prefix`. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
     governor, proposal = votes.seat.governor, votes.find(prefix)
     if await governor.read("hasVoted", proposal.id, voter):
@@ -173,7 +170,7 @@ async def cast(
 
 
 async def execute(platform: Platform, sender: Address, cluster_id: int, prefix: str) -> Plan:
-    """Tell the Vehicle what the holders have decided. Raises NotFound, VoteRefused."""
+    """Plan to execute a proposal that the holders have accepted. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
     governor, proposal = votes.seat.governor, votes.find(prefix)
     if proposal.state is ProposalState.EXECUTED:
@@ -196,10 +193,10 @@ def execution(governor: HolderGovernor, proposal: Proposal) -> Step:
 async def hand_over(
     platform: Platform, sender: Address, cluster_id: int, deployer: Address | None = None
 ) -> Plan:
-    """The next steps that make a governor the sponsor of a Vehicle before release 0.4.0.
+    """Plan the next steps that let the holders of an old Vehicle (before release 0.4.0) vote.
 
-    1. The sponsor deploys the governor, declares itself related, and agrees to the change.
-    2. The other offices agree, once the governor's code and the declaration are checked.
+    1. The sponsor deploys a voting contract, declares itself related, and names it sponsor.
+    2. The other offices agree, once that contract's code and the declaration are checked.
 
     Raises Conflict if the offering is not settled, or the sponsor has not begun.
     """
@@ -238,7 +235,7 @@ async def hand_over(
 async def find_hand_over(
     platform: Platform, vehicle: Vehicle, cluster_id: int
 ) -> VehicleCall | None:
-    """The pending call that names a genuine governor as sponsor."""
+    """Find the pending call that makes the holders' voting contract the sponsor, if any."""
     reader = VoteReader(platform)
     for pending in await pending_calls(platform, vehicle):
         call = VehicleCall(pending.target, pending.data)

@@ -1,4 +1,4 @@
-"""Reads a cluster's governor, its proposals, and what an account can do about them."""
+"""Reads a cluster's proposals, and the votes that an account has yet to cast."""
 
 from __future__ import annotations
 
@@ -29,17 +29,16 @@ from rackstream.kit.caches import cached
 from rackstream.types import BPS, Address, ClusterId
 
 QUORUM_BPS: Final = 2_000
-"""HolderGovernor.QUORUM_BPS."""
+"""The part of all shares that must vote for or abstain. Mirrors HolderGovernor.QUORUM_BPS."""
 
 EXECUTION_SECONDS: Final = 14 * SECONDS_A_DAY
-"""HolderGovernor.EXECUTION_SECONDS."""
+"""The time to execute an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
 
 MAX_PAST: Final = 20
 """The maximum number of finished proposals to read. The newest are read."""
 
 _OPEN_SECONDS: Final = EXECUTION_SECONDS + 2 * SECONDS_A_DAY
-"""The time for which a proposal can stay open after its vote's planned end. A late quorum adds up
-to two days."""
+"""How long a proposal can stay open after its planned end. A late quorum adds up to two days."""
 
 _OPEN: Final = (ProposalState.PENDING, ProposalState.ACTIVE, ProposalState.SUCCEEDED)
 _CONFLICTED: Final = (Exclusion.SPONSOR, Exclusion.OPERATOR, Exclusion.RELATED)
@@ -48,7 +47,7 @@ _PARALLEL_CALLS: Final = 8
 
 
 class NoVote(NotFound):
-    """The cluster's holders have no governor."""
+    """The cluster's holders cannot vote, because it has no voting contract."""
 
     def __init__(self, cluster_id: int) -> None:
         super().__init__(
@@ -61,7 +60,8 @@ class NoVote(NotFound):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """The holders' office in a Vehicle. Before release 0.4.0, they hold the sponsor's office."""
+    """The contracts through which a cluster's holders vote. `is_sponsor` is true before release
+    0.4.0, where their voting contract acts as the sponsor."""
 
     cluster_id: ClusterId
     vehicle: Vehicle
@@ -72,8 +72,8 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class RelatedDelegation:
-    """A delegation from a wallet without a vote to one with a vote. `votes` is the delegate's
-    total, from all wallets."""
+    """A delegation from a sponsor, operator or related party, none of whom may vote. `votes` is the
+    delegate's total, from all wallets."""
 
     delegator: Address
     exclusion: Exclusion
@@ -114,7 +114,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A sale that needs the holders' objection: none exists, or it expires soon, at `lapses_at`."""
+    """A call that holders must object to, or whose objection expires soon, at `lapses_at`."""
 
     cluster_id: ClusterId
     call: PendingCall
@@ -130,8 +130,7 @@ class Votes:
     calls: Sequence[PendingCall]
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
-        """The objections that are needed and not yet proposed. Only release 0.4.0 needs
-        objections."""
+        """Yield the objections that holders need to propose. Only release 0.4.0 needs any."""
         decisions = [each for vote in self.proposals if vote.is_open for each in vote.decisions]
         proposed = {each.call.id for each in decisions if each.call and each.objects}
         for call in self.calls:
@@ -172,7 +171,7 @@ class WaitingVote:
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """An account's delegate, and the ids of the running votes in which it has voted."""
+    """An account's delegate, and the ids of the active proposals on which it has voted."""
 
     account: Address
     delegate: Address | None
@@ -192,7 +191,7 @@ class VoteReader:
         self._is_genuine: dict[tuple[Address, Address], bool] = {}
 
     async def seat(self, cluster_id: ClusterId, block: int) -> Seat | None:
-        """The holders' office in a cluster's Vehicle; None if they have no vote."""
+        """Find the contracts through which a cluster's holders vote; None if they cannot."""
         platform = self._platform
         vehicle = await offered_by(platform, cluster_id, block)
         if vehicle is None:
@@ -212,8 +211,8 @@ class VoteReader:
         return Seat(cluster_id, vehicle, governor, share, is_sponsor=governance is None)
 
     async def is_governor(self, account: Address, vehicle: Vehicle, cluster_id: int) -> bool:
-        """Whether `account` was created as this Vehicle's governor. This must be checked here,
-        because no registrar checks the sponsor of an old Vehicle."""
+        """Whether `account` is a genuine voting contract for this Vehicle. Old Vehicles need this
+        check, because no registrar verifies their sponsor."""
         platform, key = self._platform, (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)
@@ -246,7 +245,7 @@ class VoteReader:
     async def waiting_for(
         self, account: Address, cluster_ids: Iterable[ClusterId], block: Block
     ) -> list[Waiting]:
-        """The objections and votes in these clusters that need `account`, the most urgent first."""
+        """List the votes and objections that `account` has yet to make, the most urgent first."""
 
         async def waiting_in(cluster_id: ClusterId) -> list[Waiting]:
             votes = await unless_broken(self.votes(cluster_id, block), cluster_id)
@@ -289,7 +288,7 @@ class VoteReader:
     async def _related_delegations(
         self, seat: Seat, snapshot_at: int, block: Block
     ) -> list[RelatedDelegation]:
-        """The delegations of related parties at the snapshot, also if they were withdrawn later."""
+        """Find the delegations by related parties that were in force at a proposal's snapshot."""
         events, at = self._followed(seat.share, "DelegateChanged"), block.number
         delegates = {
             event.fields["delegator"]: event.fields["toDelegate"]

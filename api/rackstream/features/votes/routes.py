@@ -75,7 +75,7 @@ async def votes_page(
 
 @routes.wallet("/delegate")
 async def get_delegate(request: Request, address: str, clusters: str, to: str = "") -> Response:
-    """The transaction that delegates `to` an address, to "nobody", or by default to the holder."""
+    """The transaction that delegates votes. `to` is an address, "nobody", or empty for oneself."""
     named = to.strip() or address
     delegate = ZERO_ADDRESS if named == "nobody" else parse_address(named, "delegate")
     return await simulated_step(request, plans.delegate, parse_clusters(clusters)[0], delegate)
@@ -133,7 +133,6 @@ async def _wanted(
 
 @routes.wallet("/vote")
 async def get_vote(request: Request, clusters: str, proposal: str, choice: str) -> Response:
-    """The transaction that casts a vote."""
     if choice not in messages.CHOICES:
         raise TransactionRefused("Vote for, against, or abstain.", value=choice)
     return await simulated_step(request, plans.cast, parse_clusters(clusters)[0], proposal, choice)
@@ -141,7 +140,6 @@ async def get_vote(request: Request, clusters: str, proposal: str, choice: str) 
 
 @routes.wallet("/execute-proposal")
 async def get_execute(request: Request, clusters: str, proposal: str) -> Response:
-    """The transaction that executes an accepted proposal."""
     return await simulated_step(request, plans.execute, parse_clusters(clusters)[0], proposal)
 
 
@@ -156,7 +154,7 @@ async def get_votes(request: Request, cluster_id: ClusterIdPath) -> Response:
 
 @routes.api("/v1/portfolio/{address}/votes", DueVotesAnswer, "List a holder's open votes", 400)
 async def get_due_votes(request: Request, address: AddressPath) -> Response:
-    """The proposals of its clusters for which an address has yet to delegate or to vote."""
+    """Returns the proposals for which an address has yet to delegate or to vote."""
     site, owner = site_of(request), parse_address(address, "address")
     reading = await site.get(ChainReader).latest()
     held = portfolio_page(owner, await reading.holdings(owner), reading.block.time)

@@ -15,7 +15,7 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, an
 
 
 class ProposedCall(Model):
-    """One call of a proposal. Its words come from the calldata, not from the proposer."""
+    """One call of a proposal. Its description comes from the calldata, not from the proposer."""
 
     target: Account
     data: str = Field(description="Calldata, in hexadecimal.")
@@ -27,7 +27,7 @@ class ProposedCall(Model):
 
 
 class ConflictedDelegation(Model):
-    """A wallet without a vote has delegated to one with a vote."""
+    """A delegation of votes by a sponsor, operator or related party, none of whom may vote."""
 
     delegator: Account
     reason: Literal["sponsor", "operator", "related"]

@@ -3,7 +3,7 @@
 | task | due when |
 |---|---|
 | execute a proposal | the holders have accepted it |
-| make a call | the holders have agreed to it, and it waits for nobody; a sale is its buyer's |
+| execute a call | the holders have agreed and it is ready; only the buyer executes a sale |
 """
 
 from __future__ import annotations

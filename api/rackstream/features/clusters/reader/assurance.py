@@ -1,4 +1,4 @@
-"""The evidence that a cluster's GPUs exist, in the words that every page and command uses."""
+"""How well a cluster's GPUs are proven to exist, with the wording for pages and commands."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Assurance:
 async def read_assurance(
     platform: Platform, cluster_id: int, gpu_model: str, block: Block
 ) -> Assurance:
-    """Read a cluster's assurance. The chain is queried only if `gpu_model` promises attestation."""
+    """Read how well a cluster's GPUs are proven to exist: declared, promised or attested."""
     if split_name(gpu_model).family is None:
         return Assurance()
     registry = platform.registry
@@ -77,7 +77,7 @@ async def read_assurance(
 
 
 async def assurance_term(platform: Platform, cluster_id: int) -> str:
-    """Describe a cluster's assurance as a line of a plan's terms."""
+    """Return a line for a plan's terms that says how well the GPUs are proven to exist."""
     block = await platform.client.block()
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(block.time))
     return f"GPUs: {await read_assurance(platform, cluster_id, spec.gpu_model, block)}"

@@ -57,14 +57,15 @@ _PARALLEL_CLUSTERS: Final = 32
 _PARALLEL_CALLS: Final = 256
 
 HeldClusters = Callable[[Address, Block], Awaitable[Collection[ClusterId] | None]]
-"""Returns the clusters in which an address ever held shares up to a block; None if unknown."""
+"""A function that lists the clusters whose shares an address has ever held. None means unknown."""
 
 _Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
 class ShareReading:
-    """A cluster's share. `ends` has the end (in stream time) and rate of each income stream."""
+    """The state of a cluster's share token. `ends` has the end time and rate of each income stream.
+    End times are in stream time, which stops while nobody holds shares."""
 
     address: Address
     name: str
@@ -77,8 +78,7 @@ class ShareReading:
 @dataclass(frozen=True, slots=True)
 class ReportsReading:
     """A cluster's totals in the oracle, and the state of its reports. `next_epoch` is the first
-    without a report; 0 if the cluster is not measured.
-    """
+    epoch without a report, or 0 if the cluster is not measured."""
 
     meters: MeterReading
     next_epoch: int
@@ -88,7 +88,7 @@ class ReportsReading:
 
 @dataclass(frozen=True, slots=True)
 class ClusterReading:
-    """A cluster at a block. `share` is None until it is registered."""
+    """A cluster's state at one block. `share` is None until the share token is registered."""
 
     id: ClusterId
     registered: Cluster
@@ -137,12 +137,13 @@ class ChainReader:
         self._blocks = KeyedCache(platform.client.block, MAX_BLOCKS)
 
     async def latest(self) -> BlockReader:
-        """The newest final block. Raises the errors of `ChainClient.request`."""
+        """Return a reader of the newest final block. Raises the errors of `ChainClient.request`."""
         return await self._latest.get()
 
     async def since(self, block: int) -> BlockReader:
-        """A reader of the newest final block, or of the newest mined block if `block` is not final
-        yet. Visitors thus see the effect of their transaction in `block` at once."""
+        """Return a reader that includes `block`, so that visitors see their own transaction at
+        once. It reads the newest final block if that is recent enough, and else the newest mined
+        block."""
         reading = await self.latest()
         # Another visitor may have started this read before `block` was mined.
         for _ in range(2):
@@ -155,7 +156,7 @@ class ChainReader:
         return await self._read(await self._client.block(), held)
 
     async def _held_until(self, owner: Address, block: Block) -> set[ClusterId] | None:
-        """Add the clusters from events of non-final blocks to those that `held` returns."""
+        """Return the clusters whose shares `owner` has ever held, including in non-final blocks."""
         assert self._held is not None
         assert self._last is not None, "`since` has read a final block"
         final = self._last.block
@@ -214,11 +215,11 @@ class BlockReader:
         return ClusterId(cluster_id)
 
     async def cluster(self, cluster_id: int) -> ClusterReading:
-        """A cluster by its id. Raises UnknownCluster."""
+        """Read a cluster. Raises UnknownCluster."""
         return await self._cluster(self.known(cluster_id))
 
     async def clusters(self, after: int, limit: int) -> list[ClusterReading]:
-        """The first `limit` clusters with an id above `after`, by id."""
+        """Read up to `limit` clusters in order of id, starting after the id `after`."""
         last = min(after + limit, self.cluster_count)
         wanted = map(ClusterId, range(after + 1, last + 1))
         return await map_concurrently(self._cluster, wanted, _PARALLEL_CLUSTERS)
@@ -228,15 +229,14 @@ class BlockReader:
         return {cluster.id: cluster for cluster in found}
 
     async def waterfall(self, cluster_id: int) -> tuple[ClusterReading, tuple[TrancheState, ...]]:
-        """A cluster, and its loans by seniority. Raises UnknownCluster."""
+        """Read a cluster and its loans, the most senior first. Raises UnknownCluster."""
         known = self.known(cluster_id)
         return await asyncio.gather(self._cluster(known), self._tranches(known))
 
     @cached(MAX_ACCOUNTS)
     async def holdings(self, owner: Address) -> tuple[HoldingReading, ...]:
-        """The clusters in which an account has shares or has earned income, by id. Raises Busy if
-        too many other accounts are being read.
-        """
+        """Read an account's holdings in each cluster where it has shares or has earned income.
+        Raises Busy if too many other accounts are being read."""
         async with self._turns.take():
             return await _within_time(self._read_holdings(owner))
 
@@ -312,12 +312,12 @@ class _Contracts:
     async def read_account(
         self, cluster_id: ClusterId, owner: Address, block: Block
     ) -> AccountState | None:
-        """An account's state in a cluster's share; None if there is no share yet."""
+        """Read an account's state in a cluster's share token; None if there is no token yet."""
         share = await self._share_of(cluster_id, block.number)
         return None if share is None else await share.account_state(owner, block=block.number)
 
     async def received(self, owner: Address, first: int, last: int) -> set[ClusterId]:
-        """The clusters whose shares or income an account received from block `first` to `last`."""
+        """Find the clusters whose shares or income `owner` received in blocks `first` to `last`."""
         registered = (event.fields for event in await self._registered.until(last))
         clusters = {fields["share"]: ClusterId(fields["clusterId"]) for fields in registered}
         shares, events = list(clusters), contract_abi(ClusterShare.ABI).events
@@ -379,7 +379,7 @@ def news_of_cluster(reading: ClusterReading) -> ClusterReading:
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """Return the parts of a holding whose change triggers an update: not its income or GPUs."""
+    """Strip income and GPU figures from a holding, so that readings can be compared for changes."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

@@ -18,7 +18,7 @@ from rackstream.types import Epoch
 
 
 class Rate(NamedTuple):
-    """Income from a Unix second on, in 10⁻⁶ dollars a second."""
+    """A rate of income in micro-dollars per second, and the Unix time at which it starts."""
 
     since: int
     usd6: Fraction
@@ -26,7 +26,7 @@ class Rate(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class GrowingAmount:
-    """An amount at the time of its first rate, and the rates at which it grows from then on."""
+    """An amount of money that grows every second, starting at `usd6` with its first rate."""
 
     usd6: int
     rates: tuple[Rate, ...]
@@ -49,7 +49,6 @@ class GrowingAmount:
 
     @property
     def ends_at(self) -> int:
-        """The Unix second from which it no longer grows."""
         return self.rates[-1].since
 
     def rate_at(self, second: int) -> Fraction:
@@ -57,7 +56,7 @@ class GrowingAmount:
 
 
 def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
-    """The income of all holders together, from `now` on. The last rate is 0."""
+    """Compute the holders' combined income rate from `now` on. It drops as streams end, to 0."""
     if not share.ends or not share.supply:
         return (Rate(now, Fraction()),)
     # The ends are in stream time, which stops while nobody holds shares. The present stream time
@@ -73,7 +72,7 @@ def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
 
 
 def paid_to_holders(share: ShareReading, now: int) -> GrowingAmount:
-    """The total that has streamed to a cluster's holders."""
+    """Compute the total income streamed to a cluster's holders, and how it will grow."""
     stream = share.stream
     streamed = stream.funded_usd6 * EARNED_SCALE - stream.unstreamed - stream.funding_remainder
     return GrowingAmount(streamed // EARNED_SCALE, stream_rates(share, now))
@@ -114,12 +113,12 @@ class IncomeSplit:
 
     @property
     def mills(self) -> Mapping[str, int]:
-        """Each part's share of a dollar, in tenths of a cent. They add up to a dollar."""
+        """How each dollar of income is split, in tenths of a cent. The parts add up to 1,000."""
         return dict(zip(self.parts, apportion(1_000, self.parts.values()), strict=True))
 
 
 def split_of(income: WaterfallState) -> IncomeSplit:
-    """The split of all income that was distributed so far."""
+    """Return how the income distributed so far was split among its recipients."""
     return IncomeSplit(
         income.operator_assigned,
         income.tranches_assigned,
@@ -129,7 +128,8 @@ def split_of(income: WaterfallState) -> IncomeSplit:
 
 
 def apportion(whole: int, parts: Iterable[int]) -> list[int]:
-    """Divide `whole` in proportion to `parts`, by the largest remainder; zeros if they are zero."""
+    """Split `whole` into integers proportional to `parts`, by the largest remainder method. Returns
+    zeros if all parts are zero."""
     parts = list(parts)
     everything = sum(parts)
     if not everything:
@@ -182,7 +182,7 @@ class ClusterPage:
 
     @property
     def waiting_hours(self) -> int:
-        """Hours with a report that is not final yet."""
+        """The number of hours whose report is not final yet."""
         reports = self.reading.reports
         before = reports.meters.epoch or self.reading.registered.first_epoch - 1
         return max(0, reports.next_epoch - 1 - before)

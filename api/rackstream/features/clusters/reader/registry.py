@@ -15,12 +15,12 @@ from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.types import Address
 
 OLD_MARGIN_SECONDS: Final = 11 * SECONDS_A_DAY
-"""The margin between an acceptance test and `deliverBy` that a dispute and its ruling need. Since
-release 0.4.0, going live adds such a margin automatically."""
+"""The longest time by which a dispute can delay an acceptance test. Since release 0.4.0, the
+contracts add such a margin to `deliverBy` when a cluster goes live."""
 
 
 async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Address) -> int | None:
-    """The id of the newest cluster with this specification, issuer and number of shares."""
+    """Find the id of the newest cluster with this specification, issuer and number of shares."""
     wanted = (issuer, cluster.authorised_shares, [cluster.spec[field] for field in SPEC_FIELDS])
     async for event in platform.registry.newest_first(
         ["ClusterRegistered"], from_block=platform.block_of("ClusterRegistry")
@@ -32,13 +32,13 @@ async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Addr
 
 
 async def find_vehicle(platform: Platform, cluster_id: int) -> Contract | None:
-    """The cluster's issuer, if that is a Vehicle of this deployment. Raises UnknownCluster."""
+    """Return the cluster's Vehicle, or None if its issuer is not one. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     return await vehicle_at(platform, await platform.registry.read("issuerOf", cluster_id))
 
 
 async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
-    """The contract at this address, if it is a Vehicle of this deployment."""
+    """Return the Vehicle at an address, or None if this deployment has no Vehicle there."""
     offering = platform.deployment.find(OFFERING)
     if offering is None or not await platform.client.code_at(issuer):
         return None
@@ -51,7 +51,7 @@ async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
 
 
 async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
-    """A warning if an offered cluster's acceptance test may not be evaluated by `deliverBy`."""
+    """Return a warning if an offered cluster's acceptance test may end after its deadline."""
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is None:
         return None
@@ -77,7 +77,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
 
 
 def dispute_risk(cluster_id: int, deliver_by: int) -> str:
-    """Describe the supplier's possible loss from a dispute before release 0.4.0, and the remedy."""
+    """Warn that a dispute can cost the supplier its payment. Applies before release 0.4.0."""
     return (
         f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // SECONDS_A_DAY}"
         f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}. Sponsor and"

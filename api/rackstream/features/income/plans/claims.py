@@ -125,7 +125,7 @@ async def plan_assigned_claims(
     payee: Address,
     shares: Mapping[ClusterId, ClusterShare],
 ) -> Plan:
-    """Pay `payee` the income that `owner` assigned to it."""
+    """Plan to pay `payee` the income that `owner` has assigned to it."""
     steps = []
     for cluster_id, share in shares.items():
         interest = await share.interest_state(owner, payee, block=NEXT_BLOCK)
@@ -138,7 +138,6 @@ async def plan_assigned_claims(
 async def plan_proceeds_claim(
     platform: Platform, sender: Address, cluster_id: int, owner: Address
 ) -> Plan:
-    """Pay out `owner`'s part of a retired cluster's proceeds."""
     await platform.cluster(cluster_id)
     capital = platform.get(CapitalProceeds)
     usd6 = await capital.read("claimableCapitalUsd6", cluster_id, owner)
@@ -206,7 +205,7 @@ def describe_outcome(
 
 
 def skipped_claims(platform: Platform, logs: Sequence[Log]) -> dict[ClusterId, ContractReverted]:
-    """The clusters that refused to pay, according to the logs of a multi-cluster claim."""
+    """Find the clusters that a multi-cluster claim skipped, with their revert reasons."""
     if "HolderDesk" not in platform.deployment.contracts:
         return {}
     return {
@@ -254,7 +253,7 @@ async def shares_of(
 
 
 async def _is_blacklisted(platform: Platform, account: Address) -> bool:
-    """Whether the stablecoin's issuer has blocked an account. Not every stablecoin can."""
+    """Whether the stablecoin's issuer has blocked an account. False if it has no blocklist."""
     if platform.deployment.stablecoin is not None:
         with suppress(ContractReverted, UndecodableAnswer):
             return await Stablecoin(platform.client, platform.deployment.stablecoin).is_blacklisted(

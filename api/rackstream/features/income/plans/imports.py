@@ -1,7 +1,7 @@
-"""Plans the payment of a statement's lines.
+"""Plans the payments for the lines of an income statement.
 
-The contract accepts a reference twice. Concurrent imports still pay each line only once: a single
-account imports for a cluster, and each of its payments is bound to a nonce.
+The contract does not reject a repeated reference. Two rules prevent double payments: only one
+account imports for a cluster, and each payment is bound to a nonce.
 """
 
 from __future__ import annotations

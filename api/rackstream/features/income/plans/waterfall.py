@@ -26,8 +26,8 @@ async def plan_payment(
     kind: IncomeKind = IncomeKind.OTHER,
     reference: bytes = bytes(32),
 ) -> Plan:
-    """Plan an income payment, unless its `reference` was paid. A zero reference skips that
-    check."""
+    """Plan to pay income to a cluster. The plan is empty if the sender has already paid with the
+    same non-zero `reference`."""
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
     if any(reference) and await _has_event(
@@ -60,7 +60,7 @@ async def plan_distribution(platform: Platform, sender: Address, cluster_id: int
 
 
 async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
-    """Describe the effect of a distribution now."""
+    """Describe what a distribution would pay the holders now, and the running cost after it."""
     await platform.cluster(cluster_id)
     return [
         f"holders would get {price(await holders_part(platform, cluster_id))}",
@@ -72,7 +72,7 @@ async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
 async def plan_cost_withdrawal(
     platform: Platform, sender: Address, cluster_id: int, payee: Address
 ) -> Plan:
-    """Pay out the operating cost that is final and covered by income."""
+    """Plan to withdraw the running cost of final hours, as far as income has covered it."""
     await platform.cluster(cluster_id)
     state = await platform.waterfall.state(cluster_id)
     if not (usd6 := state.operator_earned - state.operator_paid):
@@ -84,7 +84,8 @@ async def plan_cost_withdrawal(
 async def plan_reserve_draw(
     platform: Platform, sender: Address, cluster_id: int, usd6: int, payee: Address, document: bytes
 ) -> Plan:
-    """Pay from a cluster's reserve. A payee gets the same amount once for each document."""
+    """Plan a payment from a cluster's reserve. The plan is empty if the same amount was already
+    paid to this payee for this document."""
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
     same = {"payee": payee, "amountUsd6": usd6, "documentHash": document}
@@ -102,7 +103,7 @@ async def plan_proceeds_deposit(
     kind: ProceedsKind,
     reference: bytes,
 ) -> Plan:
-    """Deposit proceeds for the final holders of a retired cluster."""
+    """Plan to deposit sale or insurance proceeds for the holders of a retired cluster."""
     await platform.cluster(cluster_id)
     capital = platform.get(CapitalProceeds)
     same = {"payer": sender, "amountUsd6": usd6, "reference_": reference}

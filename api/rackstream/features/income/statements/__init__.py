@@ -1,1 +1,1 @@
-"""Reads statements of income from outside."""
+"""Parses statements of income that a cluster earned outside the platform."""

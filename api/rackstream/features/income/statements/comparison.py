@@ -29,7 +29,7 @@ class Paid:
 
 @dataclass
 class Comparison:
-    """A statement against the chain.
+    """The result of comparing a statement's lines with the payments on chain.
 
     Attributes:
         due: The amount to pay for each line.
@@ -49,7 +49,7 @@ class Comparison:
 async def read_payments(
     platform: Platform, cluster_id: int, lines: Sequence[Line]
 ) -> dict[bytes, Paid]:
-    """The payments of all accounts to a cluster, by `line_id`."""
+    """Read all past payments to a cluster, summed by the hash of their reference (`line_id`)."""
     await platform.cluster(cluster_id)
     dated = {line_id(alias) for line in lines for alias in line.aliases if alias != line.reference}
     payments: dict[bytes, Paid] = {}
@@ -144,8 +144,8 @@ def _spellings(text: str) -> list[str]:
 
 
 def _was_paid_too_early(line: Line, paid: Paid) -> bool:
-    """Whether the payment was made, and its period ended, before the line's period began. Then it
-    paid another line: a free-text reference such as "Rent" can recur every month."""
+    """Whether a payment predates the line's period, and so must belong to another line. A reference
+    such as "Rent" can recur every month."""
     if paid.days is None or paid.on_day is None:
         return False
     return max(paid.on_day + 1, paid.days[-1]) < line.days.start

@@ -40,7 +40,7 @@ _WORD_CHARS: Final = 60
 
 @dataclass
 class Entry:
-    """A row. `cells` has its columns by key, and their amounts have neither sign nor currency.
+    """A classified row of a statement. Amounts in `cells` have no sign or currency symbol.
 
     Attributes:
         reason: Why the row is not income.
@@ -155,7 +155,7 @@ def _check_unread(
     verdicts: Mapping[str, bool],
     row: int,
 ) -> None:
-    """Refuse an income row if one of its unused cells suggests that it is not plain income."""
+    """Refuse an income row if an unused cell suggests another currency or an unpaid amount."""
     for name, text in cells.items():
         if not text or len(text) > _WORD_CHARS or verdicts.get(text.casefold()):
             continue

@@ -1,6 +1,6 @@
-"""The exports that the import knows, and the meaning of their rows.
+"""The known export formats (Stripe, PayPal, Xero and others), and the meaning of their rows.
 
-Headers and kinds follow the services' documentation and public parsers, not live accounts.
+They follow the services' documentation and public parsers, and were not checked with live accounts.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from rackstream.tables.columns import Column, name_and_unit
 
 
 class Kind(Enum):
-    """The kind of a row. OUTGOING is always negative, and ADJUSTMENT keeps its sign. Both are
-    deducted from the line that they name. OTHER changes no line. UNKNOWN stops the import."""
+    """How a row affects the income. OUTGOING lowers the income line that it refers to. ADJUSTMENT
+    changes that line by its signed amount. OTHER is ignored, and UNKNOWN stops the import."""
 
     INCOME = auto()
     OUTGOING = auto()
@@ -52,8 +52,8 @@ _NAMES: Final = {
     "origin": "",
     "source": "",
 }
-"""The usual names of each column, the preferred one first. `origin` names the row that a refund
-belongs to, by its `reference` or its `source`."""
+"""The usual headings of each column, in order of preference. In a refund row, the `origin` column
+holds the `reference` or `source` of the refunded row."""
 
 PAID: Final = (
     "paid|succeeded|completed?|settled|available|received|posted|cleared|success(ful)?|bezahlt"
@@ -91,12 +91,12 @@ _QUICKBOOKS_KINDS: Final = {
 
 @dataclass(frozen=True)
 class Format:
-    """A kind of table. Names are separated by "|". Patterns match a cell's `words`.
+    """The layout of one service's export. Lists of column names are separated by "|".
 
     Attributes:
-        marks: A header with all these names is of this format.
+        marks: The column names that identify this format.
         names: The columns whose names differ from the usual ones; "" if it has none.
-        kinds: Patterns for a row's kind. The first match wins.
+        kinds: Patterns that classify a row by its normalised kind cell. The first match wins.
         paid: The statuses of rows whose money has arrived.
     """
 
@@ -241,14 +241,14 @@ def format_of(header: Sequence[str]) -> Format:
 
 
 def words(text: str) -> str:
-    """Normalise a cell: lower case, single spaces, and only ASCII letters."""
+    """Normalise a cell to lower-case ASCII letters and digits, with single spaces between words."""
     plain = normalize("NFC", text).encode("ascii", "ignore").decode()
     return " ".join(re.findall("[a-z0-9]+", plain.lower()))
 
 
 def _spellings(names: str) -> tuple[str, ...]:
-    """Split `names` at "|", and add two variants of each name: its Windows-1252 bytes as
-    `table_lines` decodes them, and its form with decomposed accents (NFD)."""
+    """Split "|"-separated column names, and add variants for other file encodings: Windows-1252
+    bytes as `table_lines` decodes them, and decomposed accents (NFD)."""
     listed = [name for name in names.split("|") if name]
     legacy = (name.encode("cp1252").decode(errors="surrogateescape") for name in listed)
     return tuple(dict.fromkeys((*listed, *legacy, *(normalize("NFD", name) for name in listed))))

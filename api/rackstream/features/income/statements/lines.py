@@ -15,7 +15,7 @@ EPOCH: Final = date(1970, 1, 1)
 
 @dataclass(frozen=True)
 class Line:
-    """An amount that was earned in `days`, which count from 1970.
+    """One payable item of a statement: an amount earned in `days`, counted from 1970.
 
     Attributes:
         parts: References of lines that it includes, and whose payments are credited to it.

@@ -40,7 +40,7 @@ from rackstream.tables.times import parse_days
 
 _DEDUCTIONS: Final = {"refunded": "refunds", "disputed": "disputes", "fee": "fees"}
 _MONEY: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpaid|amount due)\b")
-"""The names of columns that can lower an amount."""
+"""Matches the headings of columns that may hold a deduction, such as a fee or tax."""
 
 _REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IGNORECASE)
 """Matches outgoing rows that may refund a line, as opposed to debits and general fees."""
@@ -65,7 +65,7 @@ NO_CHOICES: Final = Choices()
 
 
 class TableReader:
-    """Reads one table, once. Raises InvalidInput."""
+    """Converts one table's rows into income lines. Use it only once. Raises InvalidInput."""
 
     def __init__(self, text: Iterable[str], form: Format, layout: Layout, choices: Choices) -> None:
         former = Column("former", tuple(REFERENCES_OF_0_4.split("|")), is_required=False)
@@ -86,7 +86,8 @@ class TableReader:
         self.summary.notes += ["The amounts are in cents."] if is_in_cents else []
 
     def _is_used(self, key: str) -> bool:
-        """Whether a column is used. Balance, fee and tax count only if the amount includes them."""
+        """Whether a column affects the result. Balance, fee and tax columns do so only if the
+        amount has not had them deducted already."""
         rows, amount = self._rows, self._rows.place("amount")
         if key not in ("paid", "open", "fee", "tax") or key in rows.layout.columns:
             return key != "former"
@@ -150,7 +151,7 @@ class TableReader:
         return found
 
     def _amounts(self, key: str, found: Sequence[Entry]) -> dict[int, int]:
-        """Parse a column's amounts by row. Rows that affect no line may have invalid ones."""
+        """Parse a money column into amounts by row number. Invalid cells in ignored rows pass."""
 
         def parsed(cells: list[tuple[int, str]]) -> dict[int, int]:
             layout, marks = self._rows.layout, {decimal_mark(text) for _, text in cells}
@@ -176,8 +177,8 @@ class TableReader:
         return amounts
 
     def _without_totals(self, found: Sequence[Entry], amounts: Mapping[int, int]) -> list[Entry]:
-        """Drop the total and subtotal rows. Such a row must have a total's label and also equal the
-        sum of the rows above it, because a customer may be called Total."""
+        """Drop the total and subtotal rows. The label "Total" is not enough, because a customer may
+        have that name: the amount must also equal the sum of the rows above."""
         kept: list[Entry] = []
         signed = [0]
         start = 0
@@ -203,7 +204,7 @@ class TableReader:
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
-        """Raise TableRefused for a row of unknown kind, unless all incoming rows share that
+        """Raise TableRefused for a row of unknown kind, unless all incoming rows are of one
         kind."""
         incoming = [entry for entry in found if entry.kind in (Kind.INCOME, Kind.UNKNOWN)]
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
@@ -222,8 +223,8 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Refuse possible cents: every row has an integer amount, a Unix time and currency
-        "usd"."""
+        """Raise TableRefused if the amounts may be cents. That is likely if every row has an
+        integer amount, a Unix time and the currency "usd"."""
         place = self._rows.place("amount")
         if (
             self._divisor == 1
@@ -313,7 +314,7 @@ class TableReader:
     def _with_refunds(
         self, lines: Sequence[Line], found: Sequence[Entry], amounts: Mapping[int, int]
     ) -> list[Line]:
-        """Deduct refunds from the lines. A reversal refers to a line, or to an earlier refund."""
+        """Deduct each refund from the line that it names. A reversed refund is added back."""
         taken = dict.fromkeys(lines, 0)
         named = {line.reference: line for line in lines}
         for entry in found:

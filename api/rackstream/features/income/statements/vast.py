@@ -49,7 +49,7 @@ def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[
 
 
 def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
-    """The earnings by day and by machine."""
+    """Parse Vast.ai's JSON. Returns the total earnings by day, and those by machine."""
     parts, size = [], 0
     for part in text:
         if (size := size + len(part)) > _MAX_CHARS:
@@ -104,7 +104,7 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
 
 
 def _earnings(entries: Sequence[Mapping[str, Any]], key: str) -> dict[int, int]:
-    """The entries that earned something, in 10⁻⁶ dollars, rounded down. Raises ValueError."""
+    """Sum each entry's earnings in micro-dollars, by the entry's `key`. Raises ValueError."""
     sums = {}
     for entry in entries:
         # `sla_earn`, which is negative after a penalty, is in newer files only.

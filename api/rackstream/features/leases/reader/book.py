@@ -39,7 +39,7 @@ LEASE_EVENTS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class PostedLeaseOffer:
-    """An offer on chain. `gpus_left` were neither rented nor cancelled."""
+    """A lease offer on chain. `gpus_left` is the number of GPUs that can still be rented."""
 
     offer_id: Digest
     offer: LeaseOffer
@@ -52,12 +52,12 @@ class PostedLeaseOffer:
         return self.offer_id.hex()[:OFFER_ID_DIGITS]
 
     def first_epoch(self, now: int) -> Epoch:
-        """The first hour of a lease that is rented at the Unix second `now`."""
+        """Return the earliest hour in which a lease rented at Unix time `now` can start."""
         return Epoch(max(self.offer.from_epoch, epoch_at(now) + 1))
 
     def is_open(self, now: int) -> bool:
-        """Whether the offer's terms allow a lease now. The cluster's state can still prevent
-        one."""
+        """Whether the offer has GPUs and hours left and has not expired. Ignores the cluster's
+        state."""
         offer = self.offer
         has_hours = self.first_epoch(now) + offer.min_hours <= offer.until_epoch
         return self.gpus_left > 0 and now < offer.expires_at and has_hours
@@ -65,11 +65,11 @@ class PostedLeaseOffer:
 
 @dataclass(frozen=True, slots=True)
 class LeaseBook:
-    """The state at a block, oldest entries first. Readers share it and must not change it.
+    """All offers and leases at one block, oldest first. It is shared, so do not modify it.
 
     Attributes:
         passed_usd6: The rent that each cluster's waterfall has received.
-        owed_usd6: Refunds that the stablecoin refused, by holder.
+        owed_usd6: Refunds whose stablecoin transfer failed, by holder.
     """
 
     offers: dict[Digest, PostedLeaseOffer] = field(default_factory=dict)
@@ -84,7 +84,7 @@ class LeaseBook:
         return self.leases[lease_id]
 
     def offer(self, id_start: str) -> PostedLeaseOffer:
-        """The offer whose id begins with these digits. Raises NotFound."""
+        """Find the one offer whose id begins with these hex digits. Raises NotFound."""
         digits = id_start.lower().removeprefix("0x")
         found = [posted for key, posted in self.offers.items() if key.hex().startswith(digits)]
         if len(digits) < OFFER_ID_DIGITS or len(found) != 1:
@@ -110,7 +110,7 @@ class LeaseBook:
     def max_promised_gpus(
         self, cluster_id: ClusterId, from_epoch: Epoch, until_epoch: Epoch, now: int
     ) -> int:
-        """The most GPUs of a cluster that are leased or on offer in any of these hours."""
+        """Return the peak number of a cluster's GPUs that are leased or on offer in these hours."""
         offered = [posted.offer._replace(gpus=posted.gpus_left) for posted in self.open_offers(now)]
         promises: list[GpuLease | LeaseOffer] = [*self.unsettled(), *offered]
         changes: list[tuple[int, int]] = []
@@ -127,7 +127,7 @@ class LeaseBook:
         return earned - self.passed_usd6.get(cluster_id, 0)
 
     def after(self, events: Iterable[DecodedEvent]) -> LeaseBook:
-        """A new book with these events applied."""
+        """Return a copy of the book with these events applied."""
         book = LeaseBook(
             dict(self.offers), dict(self.leases), dict(self.passed_usd6), dict(self.owed_usd6)
         )
@@ -182,7 +182,7 @@ def _rented(event: DecodedEvent, offer: LeaseOffer) -> GpuLease:
 
 
 def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
-    """The lease after its `KeySet`, `Placed`, `Ended` or `Settled`."""
+    """Return a copy of the lease, updated by one of its events."""
     fields, tx_hash = event.fields, event.log.tx_hash
     if event.name == "KeySet":
         return replace(lease, ssh_key=fields["sshKey"])
@@ -208,7 +208,8 @@ def _printable(text: bytes) -> str:
 
 
 class LeaseReader:
-    """Follows the Leases contract. Without one, `contract` is None and every book is empty."""
+    """Builds the `LeaseBook` from the Leases contract's events. If the platform has no such
+    contract, `contract` is None and the book is empty."""
 
     def __init__(self, platform: Platform) -> None:
         self._client = platform.client
@@ -219,7 +220,8 @@ class LeaseReader:
             self._books = FollowedBook(events, LeaseBook(), _after)
 
     async def book(self, block: int | None = None) -> LeaseBook:
-        """The book at a block; default: the newest. Raises Unavailable or ChainError."""
+        """Return all offers and leases at a block (default: the newest). Raises ChainError or
+        Unavailable."""
         if self._books is None:
             return LeaseBook()
         return await self._books.at((await self._client.block()).number if block is None else block)
@@ -230,6 +232,6 @@ async def _after(book: LeaseBook, events: Iterable[DecodedEvent]) -> LeaseBook:
 
 
 async def read_book(platform: Platform) -> LeaseBook:
-    """The book at the newest block. Raises DeploymentMissing if there is no Leases contract."""
+    """Read all offers and leases at the newest block. Raises DeploymentMissing."""
     platform.get(Leases)
     return await LeaseReader(platform).book()

@@ -1,4 +1,4 @@
-"""Leases and prices for pages and the API: each is read once for a block."""
+"""Caches leases and their prices by block, for the pages and the REST API."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from rackstream.types import Address
 
 
 class LeaseCache:
-    """Caches leases by block; empty without the contract. Raises Unavailable or ChainError."""
+    """Caches leases by block. Results are empty if the platform has no Leases contract. Methods
+    raise Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
         self._leases = LeaseReader(platform)
@@ -26,7 +27,7 @@ class LeaseCache:
         return [lease for lease in reversed(leases) if lease.holder == holder]
 
     async def curtailments(self, block: Block, lease: GpuLease) -> list[Curtailment]:
-        """The curtailments of the lease's cluster during its hours."""
+        """List the announced shutdowns of the cluster's GPUs that overlap the lease."""
         hours = range(lease.from_epoch, lease.until_epoch)
         notices = await self._curtailments.read(lease.cluster_id, block.number)
         return [notice for notice in notices if notice.overlaps(hours)]

@@ -1,4 +1,4 @@
-"""Reads the hours in which operators switch GPUs off for the grid."""
+"""Reads curtailments: hours in which an operator switches GPUs off to relieve the power grid."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Curtailment:
 
 
 class CurtailmentReader:
-    """Follows the curtailments that the Leases contract announces; empty without that contract."""
+    """Reads operators' announcements that GPUs will be off, from the Leases contract's events."""
 
     def __init__(self, platform: Platform) -> None:
         self._events: FollowedEvents | None = None
@@ -31,7 +31,7 @@ class CurtailmentReader:
             )
 
     async def read(self, cluster_id: int, block: int) -> list[Curtailment]:
-        """A cluster's announcements that were neither replaced nor withdrawn, earliest first."""
+        """List a cluster's curtailments, earliest first, without replaced or withdrawn ones."""
         events = await self._events.until(block) if self._events else []
         newest = {
             event.fields["fromEpoch"]: event.fields

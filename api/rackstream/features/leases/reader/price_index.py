@@ -1,7 +1,7 @@
 """The price of a GPU-hour: the median of new leases, weighted by their GPU-hours.
 
 1. Take the `Rented` events of the last 30 days. Model and region are in their `OfferPosted`.
-2. A lease weighs its GPUs times its hours, without the hours that an `Ended` cut off.
+2. Weight each lease by its GPUs times its hours, less any hours cut off by an early end.
 3. Leave it out if its lessee or its holder posted the offer, or is in a `RelationDeclared` of the
    cluster.
 4. With at least 5 leases by 3 lessees, the index is the lowest price at or below which half of the
@@ -54,7 +54,8 @@ class IndexedLease:
 
 @dataclass(frozen=True, slots=True)
 class GpuPrice:
-    """A model's index in one region, or in all if that is None. `leases` are cheapest first."""
+    """The price index of a GPU model. `region` is None for all regions. `leases` are its inputs,
+    cheapest first."""
 
     gpu_model: str
     region: str | None
@@ -89,7 +90,7 @@ class GpuPrice:
 def gpu_prices(
     leases: Sequence[IndexedLease], model: str | None = None, region: str | None = None
 ) -> list[GpuPrice]:
-    """The index of `model`, or of each one. Letter case is ignored; models are never mixed."""
+    """Compute the price index of `model`, or of every model. Names match in any letter case."""
     model = model and split_name(model).base
     by_model: dict[str, list[IndexedLease]] = {model.casefold(): []} if model else {}
     for lease in sorted(leases, key=lambda lease: (lease.price_usd6, lease.lease_id)):
@@ -106,7 +107,7 @@ def _matches(text: str, wanted: str | None) -> bool:
 
 
 class NewLeaseReader:
-    """Finds the inputs of the index."""
+    """Finds the recent leases from which the GPU price index is computed."""
 
     def __init__(self, platform: Platform) -> None:
         self._client = platform.client

@@ -2,8 +2,8 @@
 
 1. Ask all at once, and stop waiting when there is a quorum. An answer counts for the account that
    signed it, if that is in the oracle's set; URLs need not be trusted.
-2. A reporter states as many of the hours as it can. If the answers end with different hours, ask
-   again for the hours that a quorum has.
+2. Each reporter covers as many hours as it can. If the answers end at different hours, ask
+   again for only the hours that a quorum has covered.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class _StatementPoll:
         return None
 
     def shorter_ends(self) -> list[Epoch]:
-        """List earlier end epochs to retry with, latest first. A quorum has reached each one."""
+        """List earlier end hours that a quorum of reporters has data for, latest first."""
         reached = {
             signer: statement.until_epoch
             for statement, signers in self.signed.items()
@@ -83,7 +83,8 @@ class StatementCollector:
     async def collect(
         self, lease: GpuLease, until_epoch: Epoch, reporters: Collection[Address]
     ) -> AgreedStatement:
-        """Collect a statement from the first unsettled hour up to `until_epoch` at most.
+        """Get a quorum's signatures on a lease's missing GPU time. The statement starts at the
+        first unsettled hour, and ends at `until_epoch` or earlier.
 
         `reporters` is the oracle's current set. Raises NoStatement with each reporter's answer.
         """

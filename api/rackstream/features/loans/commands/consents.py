@@ -37,7 +37,7 @@ _call_argument = click.argument("call_id", metavar="CALL")
 async def send_consent(
     run: Run, cluster_id: int, call: VehicleCall, *, agrees: bool = True
 ) -> None:
-    """Agree or object to a call; then print its id and what it waits for."""
+    """Agree or object to a Vehicle's call. Then print its id, and whose consent is missing."""
     from rackstream.features.loans.messages.calls import describe_state, short_id
     from rackstream.features.loans.plans import consents
     from rackstream.features.loans.plans.calls import loan_blocks
@@ -97,7 +97,7 @@ async def list_calls(run: Run, cluster_id: int) -> None:
 
 
 def request_options(function: Function) -> Function:
-    """Add an option for each change that an office can request; see `requested_call`."""
+    """Add a click option for each kind of change that an office can request."""
     changes: tuple[tuple[str, click.ParamType, str], ...] = (
         ("--sponsor", Wallet(), "Name another sponsor."),
         ("--payee", Wallet(), "Pay somebody else for the hardware."),
@@ -153,7 +153,7 @@ async def requested_calls(
 
 
 async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
-    """The pending call whose id begins with these digits."""
+    """Find the pending call whose id begins with these digits."""
     from rackstream.features.loans.plans.calls import VehicleCall
     from rackstream.features.loans.reader.vehicles import find_call
 
@@ -165,10 +165,10 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
 @cluster_argument
 @request_options
 async def request(run: Run, cluster_id: int, **changes: Any) -> None:
-    """Request one change, and agree to it.
+    """Request one change to an offered cluster. Your request counts as your consent.
 
-    Before contract release 0.4.0, agreeing to a new payee also agrees to block deposits to open
-    loans, which would still pay the old one.
+    Before contract release 0.4.0, open loans keep paying the old payee. Agreeing to a new payee
+    therefore also agrees to block further deposits to those loans.
     """
     await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
 
@@ -204,7 +204,7 @@ async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
 async def wind_up(
     run: Run, cluster_id: int, price: int, payer: Address, kind: str, document: bytes
 ) -> None:
-    """Request to sell a cluster with its debts and retire it for good, and agree to that.
+    """Propose to sell a cluster and retire it permanently. This counts as your consent.
 
     Once the offices and the holders have agreed, the payer runs `consent execute`. That opens an
     auction, with the price as its first bid. Lenders are repaid first. Before contract release
@@ -224,7 +224,7 @@ async def wind_up(
 async def draw_reserve(
     run: Run, cluster_id: int, amount: int, payee: Address, document: bytes
 ) -> None:
-    """Request a draw on the reserve above the trustee's yearly limit, and agree to it."""
+    """Propose, and agree to, a payment from the reserve above the trustee's yearly limit."""
     from rackstream.features.loans.plans.calls import reserve_draw
 
     call = reserve_draw(run.platform, cluster_id, amount, payee, document)
@@ -235,7 +235,7 @@ async def draw_reserve(
 @cluster_argument
 @_call_argument
 async def execute(run: Run, cluster_id: int, call_id: str) -> None:
-    """Execute a call that the offices have agreed to."""
+    """Execute a pending call, once everybody who must agree has agreed."""
     from rackstream.errors import ContractReverted
     from rackstream.features.loans.plans import consents
 
@@ -243,7 +243,8 @@ async def execute(run: Run, cluster_id: int, call_id: str) -> None:
     try:
         await run.send(plan)
     except ContractReverted:
-        # Not every node can simulate the sale before its price is approved.
+        # Some nodes cannot simulate the sale before the stablecoin approval is mined. If the sale
+        # then fails, revoke that approval.
         if plan.steps[0].is_approval and not (run.mode.dry_run or run.mode.sender):
             await run.send(await consents.withdraw_price(run.platform, run.address, cluster_id))
         raise

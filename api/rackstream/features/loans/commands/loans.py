@@ -51,7 +51,7 @@ async def list_loans(run: Run) -> None:
 @loan.reads("view")
 @cluster_argument
 async def view(run: Run, cluster_id: int) -> None:
-    """Show a cluster's loans: how well they are covered, what was paid, what falls due when."""
+    """Show a cluster's loans: their coverage ratios, past payments and repayment schedules."""
     from rackstream.errors import NotFound
     from rackstream.features.loans import schemas, tables
     from rackstream.features.loans.reader.loans import read_loans
@@ -117,7 +117,7 @@ async def fund(
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="The lender. Default: the account that signs.")
 async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
-    """Pay a lender what a cluster has repaid, from all its loans."""
+    """Pay out a lender's part of the repayments, from all loans of a cluster."""
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facilities_of, offered_vehicle_of
     from rackstream.formatting import price
@@ -224,11 +224,11 @@ async def propose(
 )
 @_term_options
 async def refinance(run: Run, cluster_id: int, rank: int | None, **terms: Any) -> None:
-    """Propose a new loan whose deposits repay an old one, and agree to it.
+    """Propose a new loan whose deposits repay an old one. This counts as your consent.
 
-    It needs the spare facility that the offering declared. Sponsor and trustee agree, and
-    the holders say yes by vote; the old lenders have no say. `consent execute`
-    then opens it for `loan fund`.
+    The offering must have declared the old loan refinanceable. Sponsor and trustee must agree, and
+    the holders must vote for it. The old lenders have no say. `consent execute` then opens the new
+    loan for `loan fund`.
     """
     from rackstream.features.loans.plans.borrowing import refinancing
 
@@ -275,7 +275,7 @@ cash_sweep = loan.noun("cash-sweep", "Have all income repay a loan, or end that.
 @loan_option
 @document_option
 async def start_sweep(run: Run, cluster_id: int, rank: int | None, document: bytes) -> None:
-    """Have all income after running cost repay a loan. Holders get nothing meanwhile."""
+    """Start a cash sweep: all income after running cost repays a loan, and holders get nothing."""
     from rackstream.features.loans.plans.borrowing import sweep_cash
 
     await run.send(await sweep_cash(run.platform, run.address, cluster_id, rank, True, document))

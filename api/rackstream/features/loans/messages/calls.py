@@ -24,7 +24,7 @@ from rackstream.kit.web import filters
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 _POWERS: Final = {65: "operator", 67: "transfer agent"}
-"""The powers over a cluster that its issuer grants, as in `contracts/access/Powers.sol`."""
+"""The offices that a cluster's issuer appoints, by their numbers in Powers.sol."""
 
 BLOCKING_MAX_HOLDING: Final = 1
 """A `maxHolding` that blocks a loan: nobody can receive vault shares, so nobody can deposit."""
@@ -48,12 +48,12 @@ _OFFICE_NAMES: Final = {
     Office.LEAD_AGENT: "the lenders' lead agent",
     Office.HOLDERS: "the holders",
 }
-"""The offices' names in the terminal, which the officers themselves read."""
+"""The offices' names for command output. `OFFICES` has those for the investors' pages."""
 
 
 @dataclass(frozen=True, slots=True)
 class DescribedCall:
-    """`title` says what the call does, `details` are its terms by name."""
+    """A Vehicle's call in plain words: a title, and (name, value) pairs for its terms."""
 
     title: str
     details: tuple[tuple[str, str], ...] = ()
@@ -80,7 +80,7 @@ def describe_call(
 
 
 def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
-    """The title of a call that changes one of these loans' holding rules; otherwise None."""
+    """Return a title if the call changes who may hold a loan's vault shares, else None."""
     functions = contract_abi("IdentityRegistry").functions
     try:
         found = functions["scheduleLimits"].decode_arguments(data)
@@ -178,7 +178,7 @@ def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | No
 
 
 def largest_payment(service: DebtService) -> str:
-    """The largest instalment, and when it falls due at the latest."""
+    """Describe a loan's largest instalment: its amount, period and due date."""
     largest = service.largest()
     period = (largest.due_at - service.starts_at) // PERIOD_SECONDS
     return f"{dollars(largest.amount_usd6)} in period {period}, due by {utc(largest.due_at)}"
@@ -293,7 +293,7 @@ _WORDS: Final[Mapping[tuple[str, str], Callable[..., DescribedCall | None]]] = {
 
 
 def describe_state(call: PendingCall, cluster_id: int, now: int) -> str:
-    """Describe the state of a pending call, as the end of a sentence."""
+    """Describe what a pending call is waiting for, such as "waits for the trustee"."""
     offices = " and ".join(_OFFICE_NAMES[office] for office in call.waits_for)
     if call.ready_at is None:
         return f"waits for {offices}"
@@ -306,7 +306,7 @@ def describe_state(call: PendingCall, cluster_id: int, now: int) -> str:
 
 
 def describe_answers(call: PendingCall) -> list[str]:
-    """A line for each office that has agreed or objected."""
+    """Return a line of text for each office that has agreed or objected to the call."""
     return [
         f"{_OFFICE_NAMES[office]} {'agreed' if consent.agreed else 'objected'}"
         f" on {utc(consent.given_at)}; that counts until {utc(consent.lapses_at)}"
@@ -315,13 +315,13 @@ def describe_answers(call: PendingCall) -> list[str]:
 
 
 def short_id(call_id: bytes) -> str:
-    """The first digits of a call's id, by which users name it."""
+    """Abbreviate a call's id to the eight hex digits that commands show."""
     return to_hex(call_id[:4])
 
 
 @dataclass(frozen=True)
 class CallPage:
-    """A call that a cluster's offices have agreed to, and what it waits for."""
+    """Describes a pending call for a web page: its terms, its consents, and what is missing."""
 
     call: PendingCall
     now: int

@@ -38,7 +38,7 @@ LIMITS: Final = {
 
 @dataclass(frozen=True)
 class LoanPage:
-    """A loan as pages show it at the Unix second `now`."""
+    """A loan's reading, with the derived values that pages show at Unix time `now`."""
 
     reading: LoanReading
     now: int
@@ -61,7 +61,7 @@ class LoanPage:
 
     @property
     def next_payment(self) -> str:
-        """Explain why the amount still due differs from the scheduled payment of that day."""
+        """Describe the next payment: the scheduled amount, plus arrears or less prepayments."""
         due, at = self.reading.next_due_usd6, self.reading.next_due_at
         scheduled = next((part.amount_usd6 for part in self.instalments if part.due_at == at), 0)
         # Compute in cents, so that the amounts in the sentence add up.
@@ -80,7 +80,7 @@ class LoanPage:
 
 
 def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
-    """A loan's name and address, then its terms, indented."""
+    """Yield lines that describe a loan: its name and address, then its terms, indented."""
     terms, periods = loan.state.terms, len(loan.service.table)
     name = loan.name if loan.name.startswith(f"Loan {rank} ") else f"Loan {rank}, {loan.name}"
     yield f"{name}, {loan.address}"
@@ -117,7 +117,8 @@ def describe_change(change: Change) -> str:
 
 
 def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
-    """The risks of a refinancing that is not complete, or of contracts before release 0.4.0."""
+    """List the warnings for a loan's lenders. They cover an incomplete refinancing, and the known
+    risks of contracts before release 0.4.0."""
     risks, loan, found = reading.old_risks, reading.loans[rank - 1], []
     if risks is None:
         return [
@@ -147,7 +148,7 @@ def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
 
 
 def in_full(loan: LoanReading) -> DebtService:
-    """The debt service if the whole principal is lent."""
+    """Return the loan's repayment schedule as if the whole principal were lent."""
     return replace(loan.service, lent_usd6=loan.state.terms.principal_usd6)
 
 

@@ -1,4 +1,4 @@
-"""The terms on which a cluster borrows or refinances, a cash sweep, and the cluster's sale."""
+"""Builds the calls that open or refinance a loan or sell a cluster, and plans cash sweeps."""
 
 from __future__ import annotations
 
@@ -30,15 +30,16 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
 from rackstream.types import BPS, Address, ClusterId
 
 _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
-"""The principal is rounded to this step, so that a repeated command gives the same call."""
+"""A default principal is rounded up to this step, so that repeating a command gives the same call
+although the debt has grown."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""The minimum number of periods for a loan that a new cluster's income does not cover yet."""
+"""A new cluster may borrow more than its income covers if the loan has this many periods."""
 
 
 @dataclass(frozen=True)
 class WantedLoan:
-    """The terms for `Facility.open`; `repayment` is a key of REPAYMENTS."""
+    """The proposed terms of a new loan. `repayment` is a key of REPAYMENTS."""
 
     principal_usd6: int
     rate_bps: int
@@ -61,12 +62,12 @@ async def opening(
     beyond_income: bool = False,
     outside_agent: bool = False,
 ) -> VehicleCall:
-    """The call that sets a loan's terms.
+    """Build the call that opens a loan with these terms.
 
     Raises:
         Incoherent: The terms exceed what the buyers of the shares were promised.
         ContractReverted: The facility would refuse them.
-        Conflict: The loan has a risk that one of the flags would accept.
+        Conflict: The loan has a risk, and the flag that accepts this risk is not set.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     facility = await facility_of(vehicle, rank)
@@ -133,12 +134,11 @@ async def refinancing(
     outside_agent: bool = False,
     **terms: Any,
 ) -> VehicleCall:
-    """The call that opens the spare facility, whose deposits repay the loan of this rank.
+    """Build the call that opens a spare facility to refinance the loan of this rank.
 
-    `terms` are the other fields of WantedLoan. By default, the principal is the debt with its
-    interest until lending ends, rounded up to $1,000.
-
-    Raises Conflict if the loan cannot be refinanced, and the errors of `opening`.
+    `terms` are the other fields of WantedLoan. The default principal is the debt, plus its interest
+    until lending ends, rounded up to $1,000. Raises Conflict if the loan cannot be refinanced, and
+    the errors of `opening`.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     old = await facility_of(vehicle, rank)
@@ -242,7 +242,7 @@ async def sweep_cash(
     is_on: bool,
     document: bytes,
 ) -> Plan:
-    """Start or stop a cash sweep, in which all income after running cost repays a loan."""
+    """Plan to start or stop a cash sweep, in which all income after running cost repays a loan."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
     text = f"{'Start' if is_on else 'Stop'} the cash sweep for the loan {facility.address}."
     terms = ["All income after running cost repays the loan. Holders get nothing meanwhile."]
@@ -254,8 +254,7 @@ async def sweep_cash(
 async def winding_up(
     platform: Platform, cluster_id: int, payer: Address, price_usd6: int, kind: int, document: bytes
 ) -> VehicleCall:
-    """Build the call that sells and retires a cluster. `kind` is an
-    `ICapitalProceeds.ProceedsKind`.
+    """Build the call that sells and retires a cluster. `kind` is a `ProceedsKind` number.
 
     Raises Incoherent if the price would not repay the lenders when the auction or the notice ends.
     Before release 0.5.0, a lower price is allowed if their loan is in default.

@@ -1,5 +1,4 @@
-"""The calls that a cluster's offices can ask its Vehicle to make. `consents.agree` plans the
-consent to one."""
+"""Builds the calls that a Vehicle makes once the cluster's offices have agreed to them."""
 
 from __future__ import annotations
 
@@ -32,7 +31,7 @@ _LONG_LENDING_SECONDS: Final = 90 * SECONDS_A_DAY
 
 @dataclass(frozen=True, slots=True)
 class VehicleCall:
-    """Calldata that a Vehicle is to send to `target`. `notes` are shown below its terms."""
+    """A contract call for a Vehicle to make. `notes` are extra lines of text for the signer."""
 
     target: Address
     data: bytes
@@ -57,7 +56,7 @@ class VehicleCall:
 
 
 async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[str]:
-    """A call's title, then its terms, indented."""
+    """Describe a Vehicle's call in lines of text: a title, then its terms, indented."""
     found = describe_call(call.data, call.target, await debts_of(vehicle))
     details = [f"{name}: {value}" for name, value in found.details]
     if (grant := call.arguments("Authority", "grantRole")) is not None:
@@ -81,7 +80,7 @@ async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> 
 
 
 async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> VehicleCall:
-    """The call that changes the hardware's payee. Raises Conflict if the Vehicle would refuse."""
+    """Build the call that replaces the supplier. Raises Conflict if the Vehicle would refuse."""
     vehicle = await vehicle_of(platform, cluster_id)
     if await keeps_promises(vehicle) and await vehicle.test_ends_with():
         raise Conflict(f"cluster {cluster_id} is live, so its supplier cannot be replaced")
@@ -95,7 +94,7 @@ async def later_delivery(platform: Platform, cluster_id: int, deliver_by: int) -
 async def appointment(
     platform: Platform, cluster_id: int, account: Address, power: int
 ) -> VehicleCall:
-    """The call that appoints another operator or transfer agent."""
+    """Build the call that appoints an additional operator or transfer agent."""
     role = roles.over(power, cluster_id)
     return VehicleCall.to(platform.authority, "grantRole", role, account, 0)
 
@@ -103,7 +102,8 @@ async def appointment(
 async def dismissal(
     platform: Platform, cluster_id: int, account: Address, power: int
 ) -> VehicleCall:
-    """The call that dismisses an operator or transfer agent. Raises NotFound if it is neither."""
+    """Build the call that dismisses an operator or transfer agent. Raises NotFound if the account
+    does not hold that office."""
     role = roles.over(power, cluster_id)
     if not await platform.authority.has_role(role, account):
         raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
@@ -123,7 +123,7 @@ async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address
 
 
 async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: int) -> VehicleCall:
-    """The call that cancels the cluster's open forced transfers up to this order."""
+    """Build the call that cancels the cluster's open forced transfers, up to order `order_id`."""
     _require_safeguards(platform, "only trustee and transfer agent can cancel an order")
     order = await read_order(platform, order_id)
     if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
@@ -156,16 +156,17 @@ def _require_safeguards(platform: Platform, instead: str) -> None:
 
 
 async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:
-    """The call that lets a blocked loan take deposits and transfer vault shares again."""
+    """Build the call that lets a blocked loan take deposits and transfer vault shares again."""
     facility = await facility_of(await vehicle_of(platform, cluster_id), rank)
     return await _loan_limit(platform, facility, 0)
 
 
 async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[VehicleCall]:
-    """If `call` names a new payee, return calls that block the loans that pay another payee.
+    """If `call` replaces the supplier, build calls that block deposits to loans that still pay the
+    old one.
 
-    Before release 0.4.0 a loan's payee cannot change, so its deposits are blocked instead. Loans
-    with an active or scheduled block are left out, because another call would restart the notice.
+    This is needed before release 0.4.0, where a loan's payee cannot change. Loans with an active or
+    scheduled block are skipped, because another call would restart the notice period.
     """
     if (payee := new_payee_of(call.data)) is None or await governance_of(vehicle):
         return []

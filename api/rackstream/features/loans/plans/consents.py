@@ -1,5 +1,4 @@
-"""Plans the consent of a cluster's offices (sponsor, trustee, lenders' lead agent) to a call, and
-its execution."""
+"""Plans the offices' consents and objections to a Vehicle's calls, and the calls' execution."""
 
 from __future__ import annotations
 
@@ -20,16 +19,17 @@ from rackstream.types import Address
 
 
 class NotReady(Conflict):
-    """A call waits for a consent, for the end of its notice, or for the buyer's money."""
+    """A call is still waiting for a consent, its notice period, or the buyer's money."""
 
     code = "not-ready"
 
 
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
-    """Agree to a call, for every office that the sender holds. The plan also agrees to the calls
-    that go with it: `loan_blocks` for a new payee, and `country_exclusions` for a new loan.
+    """Plan to agree to a call, for every office that the sender holds.
 
-    A consent that is valid for long enough is not resent, because that would restart the notice.
+    The plan also agrees to related calls: `loan_blocks` for a new payee, and `country_exclusions`
+    for a new loan. A consent that is still valid is not resent, because that would restart the
+    notice period.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
@@ -59,10 +59,11 @@ async def object_to(
 
 
 async def execute(platform: Platform, sender: Address, cluster_id: int, call_id: str) -> Plan:
-    """Have the Vehicle make the call whose id begins with `call_id`. If the sender is the buyer in
-    a sale, this pays the price. A loan's `country_exclusions` are executed before it opens.
+    """Plan to execute the pending call whose id begins with `call_id`.
 
-    Raises NotFound, NotReady, InsufficientFunds.
+    If the call sells the cluster to the sender, the plan also pays the price. If it opens a loan,
+    the loan's `country_exclusions` are executed first. Raises NotFound, NotReady,
+    InsufficientFunds.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending, now = await find_call(platform, cluster_id, call_id), await platform.now()
@@ -113,7 +114,7 @@ async def _ready(
 
 
 async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) -> Plan:
-    """Withdraw the buyer's stablecoin approval after the sale has failed."""
+    """Plan to revoke the buyer's stablecoin approval, after the sale has failed."""
     vehicle, coin = await vehicle_of(platform, cluster_id), platform.stablecoin
     if not await coin.allowance(buyer, vehicle.address):
         return Plan()
@@ -123,7 +124,8 @@ async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) ->
 async def _has_agreed(
     platform: Platform, vehicle: Vehicle, cluster_id: int, call: PendingCall, account: Address
 ) -> bool:
-    """Whether all of this account's offices have given a consent that needs no renewal."""
+    """Whether the account has agreed for each of its offices, and the consents will still be valid
+    when the call can be executed."""
     if call.ready_at is None:
         return False
     trustee = roles.over(roles.TRUSTEE, cluster_id)

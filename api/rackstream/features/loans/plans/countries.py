@@ -1,6 +1,7 @@
-"""Applies a share's country exclusions to the cluster's loans. Releases before 0.4.0 do not.
+"""Makes a cluster's loans exclude the same countries as its shares.
 
-The offices must agree to this. It takes effect at once if nobody has lent yet.
+Only contracts before release 0.4.0 need this. The offices must agree to it. It takes effect at once
+if nobody has lent yet.
 """
 
 from __future__ import annotations

@@ -56,7 +56,7 @@ async def fund(
     despite_change: bool = False,
     part_refinancing: bool = False,
 ) -> Plan:
-    """Lend to a cluster. Raises LendingRefused with the rule and its limit, InsufficientFunds."""
+    """Plan a deposit to a cluster's loan. Raises LendingRefused or InsufficientFunds."""
     vehicle = await offered_vehicle_of(platform, cluster_id)
     facility, text = (
         await facility_of(vehicle, rank),
@@ -114,8 +114,8 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Repay the last cents of the loan that `facility` has refinanced, to end its lenders' rights.
-    The plan is empty if a dollar or more is owed, or if `lender` lacks the money."""
+    """Plan to repay the last cents of the loan that `facility` refinanced, which ends the old
+    lenders' rights. The plan is empty if a dollar or more is owed, or `lender` lacks the money."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))
@@ -211,8 +211,8 @@ async def _why_closed(
 async def repay(
     platform: Platform, payer: Address, cluster_id: int, rank: int | None, max_usd6: int
 ) -> Plan:
-    """Repay at most `max_usd6` from the payer's own money. The plan then revokes any stablecoin
-    approval that is left over. Raises InsufficientFunds."""
+    """Plan to repay up to `max_usd6` of a loan with the payer's own money, and to revoke any unused
+    stablecoin approval. Raises InsufficientFunds."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
     repayable = debt = await facility.debt_usd6(block=NEXT_BLOCK)
     loan, owed = await facility.loan(block=NEXT_BLOCK), f"the lenders are owed {price(debt)}"
@@ -237,7 +237,7 @@ async def repay(
 
 
 async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Address) -> Plan:
-    """Book the income that is assigned to a cluster's loans, and pay `lender` its part of each."""
+    """Plan to pay `lender` its part of the repayments, from all loans of a cluster."""
     vehicle = await offered_vehicle_of(platform, cluster_id)
     steps = []
     for rank, facility in enumerate(await facilities_of(vehicle), start=1):

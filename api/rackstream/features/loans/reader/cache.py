@@ -1,4 +1,4 @@
-"""Loans and consents for pages and the API: each is read once for a block."""
+"""Caches loans and pending calls by block, for the pages and the REST API."""
 
 from __future__ import annotations
 
@@ -22,7 +22,6 @@ class LoanCache:
         self._call_reader = PendingCallReader(platform)
 
     async def loans(self, reading: BlockReader, cluster_id: int) -> LoansReading | None:
-        """A cluster's loans; None if it has no Vehicle."""
         return await self._loans(reading.block, reading.known(cluster_id))
 
     async def pending_calls(self, reading: BlockReader, cluster_id: int) -> list[PendingCall]:

@@ -35,18 +35,19 @@ from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address, ClusterId, Epoch
 
 _INDEX_FRACTION_BITS: Final = 72
-"""Facility.INDEX_FRACTION_BITS."""
+"""The fractional bits of a lender's earnings. Mirrors Facility.INDEX_FRACTION_BITS."""
 
 _MIN_SECONDS: Final = 86_400
-"""The shortest time over which coverage is computed."""
+"""The shortest period for which the debt service coverage ratio is computed."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoanReading:
-    """One loan at a block. `assigned_usd6` is the total that the waterfall has paid towards it.
+    """One loan's state at a block.
 
-    `min_deposit_usd6` is the smallest deposit. On schedule, lenders get another `next_due_usd6` by
-    the Unix second `next_due_at`. Both are 0 if no further payment is due.
+    `assigned_usd6` is the total that the waterfall has paid towards the loan. `next_due_usd6` is
+    the amount still to be paid by the Unix time `next_due_at`. Both are 0 if no further payment is
+    due.
     """
 
     address: Address
@@ -87,7 +88,7 @@ class Coverage:
 
     @property
     def is_full_period(self) -> bool:
-        """Whether the ratio covers a whole period, and so can be compared with a covenant."""
+        """Whether the figures span 30 days. Only then is the ratio compared with its minimum."""
         return self.until - self.since >= PERIOD_SECONDS
 
 
@@ -122,7 +123,7 @@ class LoansReading:
     old_risks: OldRisks | None
     promises: tuple[Term, ...]
     undrawn_usd6: int
-    """The part of the accepted GPUs' price that loans have yet to pay to the supplier."""
+    """The loan money that the supplier is still owed for accepted GPUs."""
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
@@ -130,7 +131,7 @@ class LoansReading:
 
     @property
     def loan_to_value_bps(self) -> int | None:
-        """All debt ÷ value, in 1/10,000."""
+        """The total debt divided by the GPUs' value, in basis points."""
         return loan_to_value_up(self.financing.debt_usd6, self.value_usd6)
 
 
@@ -147,7 +148,7 @@ class LoanReader:
         self._distributed: dict[ClusterId, FollowedEvents] = {}
 
     async def facilities(self, cluster_id: ClusterId, block: int) -> tuple[Facility, ...]:
-        """A cluster's loans by seniority, open or not."""
+        """List a cluster's loan contracts, the most senior first, including unopened ones."""
         vehicle = await offered_by(self._platform, cluster_id, block)
         if vehicle is None:
             return ()
@@ -155,7 +156,7 @@ class LoanReader:
         return tuple(Facility(self._platform.client, address) for address in found)
 
     async def read(self, cluster_id: ClusterId, block: Block) -> LoansReading | None:
-        """A cluster's loans; None if it has no Vehicle."""
+        """Read a cluster's loans. Returns None if it has no Vehicle."""
         at = block.number
         vehicle = await offered_by(self._platform, cluster_id, at)
         if vehicle is None:
@@ -268,7 +269,7 @@ class LoanReader:
         )
 
     async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:
-        """The repayment schedule from the last `open`; empty if the loan was never opened."""
+        """Read a loan's repayment schedule from its events. Empty if the loan was never opened."""
         events = self._opened.setdefault(
             facility.address, FollowedEvents(facility, ["LoanOpened"], self._start)
         )
@@ -309,14 +310,13 @@ class LoanReader:
 
 
 async def read_loans(platform: Platform, cluster_id: int, block: Block) -> LoansReading | None:
-    """A cluster's loans; None if it has no Vehicle."""
     return await LoanReader(platform).read(ClusterId(cluster_id), block)
 
 
 async def read_all_loans(
     platform: Platform, block: Block
 ) -> tuple[list[LoansReading], dict[int, str]]:
-    """The loans of all clusters, and the reason for each cluster that cannot be read."""
+    """Read the loans of all clusters. Also returns an error message for each unreadable cluster."""
     readings, failures = [], {}
     for cluster_id in range(1, await platform.registry.cluster_count(block=block.number) + 1):
         try:
@@ -329,9 +329,9 @@ async def read_all_loans(
 
 @dataclass(frozen=True, slots=True)
 class LentReading:
-    """An account's part of a loan. `owed_usd6` is its part of the debt, and `claimable_usd6` its
-    repayments that wait to be claimed. These include its part of `unbooked_usd6`: income that the
-    waterfall has assigned to the loan, but that the loan has not divided among its lenders yet."""
+    """One lender's position in a loan: its part of the debt, and its repayments. `unbooked_usd6` is
+    income that the loan has not yet divided among all lenders. `claimable_usd6` already includes
+    this lender's part of it."""
 
     cluster_id: ClusterId
     loan: Address

@@ -20,8 +20,8 @@ from rackstream.types import Address
 
 
 async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
-    """Return the Vehicle that offered a cluster's shares. The Vehicle's loans are still repaid
-    after the registrar replaces it as issuer. Raises UnknownCluster, NoVehicle."""
+    """Return the Vehicle that offered a cluster's shares, even if the registrar has since replaced
+    it as issuer. Raises UnknownCluster, NoVehicle."""
     await platform.cluster(cluster_id)
     return await offered_by(platform, cluster_id) or await vehicle_of(platform, cluster_id)
 
@@ -60,7 +60,7 @@ async def debts_of(vehicle: Vehicle) -> dict[Address, int]:
 
 @dataclass(frozen=True, slots=True)
 class PriceDivision:
-    """The price of a whole cluster, by recipient."""
+    """How the price of a sold cluster is split among lenders, operator and holders."""
 
     lenders_usd6: int
     operator_usd6: int
@@ -70,7 +70,7 @@ class PriceDivision:
 async def divide_price(
     platform: Platform, vehicle: Vehicle, cluster_id: int, price_usd6: int, block: At = NEXT_BLOCK
 ) -> PriceDivision:
-    """Divide the price as a sale at this block would, ignoring undistributed income."""
+    """Compute how a cluster's sale price would be split. Ignores undistributed income."""
     lenders = min(price_usd6, (await vehicle.financing(block=block)).debt_usd6)
     state = await platform.waterfall.read("state", cluster_id, block=block)
     operator = min(price_usd6 - lenders, state.operatorShortfall)
@@ -78,7 +78,7 @@ async def divide_price(
 
 
 async def spare_of(vehicle: Vehicle, loan: Facility) -> Facility | None:
-    """The unused facility that is kept to refinance `loan`; None if there is none."""
+    """Find the unused spare facility that can refinance `loan`, or None."""
     limits = await read_loan_limits(vehicle)
     behind = dict(pairwise(limits)).get(loan.address)
     if behind is None or not limits[behind].is_spare:
@@ -88,13 +88,13 @@ async def spare_of(vehicle: Vehicle, loan: Facility) -> Facility | None:
 
 
 async def pending_calls(platform: Platform, vehicle: Vehicle) -> list[PendingCall]:
-    """The calls that an office has answered and nobody has executed, oldest first."""
+    """List a Vehicle's proposed calls that are not executed yet, oldest first."""
     block = await platform.client.block()
     return await PendingCallReader(platform).read(vehicle, block.number)
 
 
 async def find_call(platform: Platform, cluster_id: int, prefix: str) -> PendingCall:
-    """The pending call whose id begins with `prefix`. Raises NotFound."""
+    """Find the one pending call whose id begins with `prefix`. Raises NotFound."""
     calls = await pending_calls(platform, await vehicle_of(platform, cluster_id))
     digits = f"0x{prefix.lower().removeprefix('0x')}"
     found = [call for call in calls if to_hex(call.id).startswith(digits)]

@@ -67,7 +67,7 @@ class OfferingReading:
 
     @property
     def awaits_gpus(self) -> bool:
-        """Whether delivery is still open: missing GPUs will be either accepted or refunded."""
+        """Whether the shares are sold, but some GPUs have not passed their acceptance test yet."""
         totals = self.totals
         return self.state is OfferingState.SOLD and totals.accepted_gpus < totals.planned_gpus
 
@@ -82,7 +82,7 @@ class SubscriptionReading:
 
 
 class OfferingReader:
-    """Reads a deployment's Offering. Without one, no cluster has an offering."""
+    """Reads offerings from the chain. Finds none if the platform has no Offering contract."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -97,7 +97,8 @@ class OfferingReader:
             self._subscriptions = FollowedEvents(self.contract, ["SharesSubscribed"], start)
 
     async def offered(self, block: int, closes_after: int = 0) -> list[ClusterId]:
-        """The clusters that ever had an offering, by id."""
+        """List the ids of clusters with an offering that closes after the Unix time `closes_after`.
+        By default, that is all offerings, past ones too."""
         return (
             sorted(
                 ClusterId(event.fields["clusterId"])
@@ -109,7 +110,6 @@ class OfferingReader:
         )
 
     async def read(self, cluster_id: ClusterId, block: At) -> OfferingReading | None:
-        """A cluster's offering; None if it has none."""
         offering = self.contract
         if offering is None:
             return None
@@ -133,7 +133,7 @@ class OfferingReader:
     async def rules(
         self, vehicle: Vehicle, block: At, deliver_by: int = 0
     ) -> tuple[bool, Promises]:
-        """Whether a Vehicle's holders have a vote, and what its release promises."""
+        """Return whether a Vehicle's holders can vote, and the promises of its contract release."""
         if vehicle.address not in self._rules:
             code, hardware = await vehicle.client.code_at(vehicle.address), await vehicle.hardware()
             release = self._platform.releases.find_by_code(Vehicle.ABI, code)
@@ -198,7 +198,7 @@ class OfferingReader:
         return None
 
     async def constitution(self, cluster_id: ClusterId, block: int) -> DecodedEvent:
-        """The event that a Vehicle emits when it offers shares. It is the charter's only record."""
+        """Find the event that records a cluster's charter. No contract view returns the charter."""
         for offer in await self._offers.until(block) if self._offers else ():
             if offer.fields["clusterId"] == cluster_id:
                 return await self._constitution(offer.fields["vehicle"], offer.log)
@@ -214,7 +214,6 @@ class OfferingReader:
     async def subscription(
         self, cluster_id: ClusterId, investor: Address, block: int
     ) -> SubscriptionReading | None:
-        """An account's subscription; None if it has none."""
         if self.contract is None:
             return None
         subscription, refundable = await asyncio.gather(
@@ -240,7 +239,7 @@ class OfferingReader:
 
 
 async def read_loan_limits(vehicle: Vehicle) -> dict[Address, LoanLimits]:
-    """The highest terms of a Vehicle's facilities, the most senior first."""
+    """Read the upper limits of each of a Vehicle's loans, the most senior first."""
     limits: dict[Address, LoanLimits] = {}
     for address in await vehicle.facilities():
         facility = Contract(vehicle.client, address, "Facility")
@@ -262,7 +261,7 @@ async def payment_limit_bps(facility: Contract) -> int:
 
 
 class OfferingCache:
-    """Offerings for pages and the API: each is read once for a block."""
+    """Caches offerings by block, for the pages and the REST API."""
 
     def __init__(self, platform: Platform) -> None:
         self.reader = OfferingReader(platform)
@@ -291,7 +290,7 @@ class OfferingCache:
 
 
 async def unless_broken(reading: Awaitable[_Read | None], cluster_id: ClusterId) -> _Read | None:
-    """Await a reading; None if a contract of the cluster cannot be read.
+    """Await a read of a cluster's contracts. If that fails, log a warning and return None.
 
     Sponsors deploy their own Vehicles, and a broken one must not affect other clusters.
     """

@@ -1,4 +1,4 @@
-"""Calls that a cluster's offices have agreed to and nobody has made yet, and what they wait for."""
+"""Reads a Vehicle's pending calls, and whose consent each of them still needs."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""How many of the newest calls are read. Calls that trustee or holders agreed to are always
-read."""
+"""Only this many of the newest calls are read, plus all that trustee or holders agreed to."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
@@ -47,12 +46,12 @@ _HOLDERS_ALONE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class PendingCall:
-    """A call that the Vehicle would send to `target`. `consents` has the answers still valid.
+    """A proposed call from the Vehicle to `target`, with the offices' unexpired answers.
 
-    Anybody can execute it from the Unix second `ready_at`, even if the offices in `waits_for` stay
-    silent. With `keeps_promises`, only the sponsor can be skipped like this. `ready_at` is None
-    while a required consent is missing, or an office objects. `kind` is None if the Vehicle is
-    older than the holders' vote.
+    `waits_for` lists the offices that have not agreed. `ready_at` is the Unix time from which
+    anybody can execute the call, even if they stay silent. It is None while a required consent is
+    missing, or an office objects. If the Vehicle `keeps_promises`, only a silent sponsor can be
+    overruled. `kind` is None before release 0.4.0.
     """
 
     id: bytes
@@ -72,7 +71,7 @@ class PendingCall:
 
 
 def new_payee_of(data: bytes) -> Address | None:
-    """The payee that calldata of `Offering.changePayee` names; None for any other calldata."""
+    """Decode the new payee from a call of `Offering.changePayee`. None for any other call."""
     try:
         arguments = contract_abi("Offering").functions["changePayee"].decode_arguments(data)
     except UndecodableAnswer:
@@ -81,7 +80,7 @@ def new_payee_of(data: bytes) -> Address | None:
 
 
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
-    """The account that is about to replace an offering's payee, if there is one.
+    """Return the account that is about to replace an offering's supplier, or None.
 
     A change is pending if only its notice period remains, or if sponsor and trustee have agreed.
     Vehicles since release 0.5.0 are ignored, because such a change does not delay their payments.
@@ -95,7 +94,7 @@ def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
 
 
 class PendingCallReader:
-    """Finds the pending calls of Vehicles in events. No view lists them."""
+    """Finds the pending calls of Vehicles from their events, since no contract view lists them."""
 
     def __init__(self, platform: Platform) -> None:
         self._start = first_block(platform)

@@ -1,4 +1,4 @@
-"""One offering as a command sees it, and its terms in plain lines."""
+"""Reads a single offering and its terms, for commands."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from rackstream.types import ClusterId
 
 
 class NoOffering(NotFound):
-    """A cluster whose shares were never offered."""
+    """The cluster has no offering, or its sponsor has not fixed the terms yet."""
 
     code = "no-offering"
 
 
 async def read_offering(platform: Platform, cluster_id: int) -> OfferingReading:
-    """A cluster's offering in the next block. Raises UnknownCluster, NoVehicle, NoOffering."""
+    """Read a cluster's current offering. Raises UnknownCluster, NoVehicle, NoOffering."""
     await platform.cluster(cluster_id)
     reader = OfferingReader(platform)
     found = await reader.read(ClusterId(cluster_id), NEXT_BLOCK)
@@ -36,7 +36,7 @@ async def read_offering(platform: Platform, cluster_id: int) -> OfferingReading:
 
 
 async def read_terms(platform: Platform, offering: OfferingReading) -> list[Term]:
-    """All terms of an offering, at the newest block."""
+    """Read all terms of an offering as text, at the newest block."""
     reader = OfferingReader(platform)
     return (await reader.term_sheet(offering, await platform.client.block())).terms()
 

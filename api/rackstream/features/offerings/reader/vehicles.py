@@ -1,4 +1,4 @@
-"""Finds a cluster's Vehicle: the contract that holds the issuer's power and limits its use."""
+"""Finds a cluster's Vehicle: the contract that acts as the issuer of an offered cluster."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ _gateway_option = click.option(
 @payment.reads("balance", has_account=True)
 @payer_option
 async def balance(run: Run, payer: Address | None) -> None:
-    """Show a balance for inference, with its session keys and locks."""
+    """Show a prepaid balance for inference, its session keys, and the money that gateways lock."""
     from rackstream.features.payments import messages, reader
 
     found = await reader.read_balance(run.platform, payer or run.address)
@@ -68,7 +68,7 @@ async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> No
 @payment.sends("request-withdrawal", signer="the customer")
 @_dollars_argument
 async def request_withdrawal(run: Run, usd6: int) -> None:
-    """Announce a withdrawal, to be made one to two days later. 0 cancels it."""
+    """Request a withdrawal, which you can make one to two days later. Request 0 to cancel it."""
     from rackstream.features.payments import plans
     from rackstream.formatting import utc
 
@@ -94,7 +94,7 @@ async def withdraw(run: Run) -> None:
 @payment.sends("release-lock", signer="anybody")
 @payer_option
 async def release_lock(run: Run, payer: Address | None) -> None:
-    """Return the rest of expired locks to the balance."""
+    """Return money to a balance that a gateway locked but did not collect in time."""
     from rackstream.features.payments import plans
     from rackstream.formatting import price
 

@@ -1,4 +1,4 @@
-"""Disputes of posted figures, their settlement, and proofs of equivocation."""
+"""Plans the transactions that open and settle disputes of reporters' figures."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from rackstream.types import DISPUTE_WINDOW_SECONDS, UINT256_MAX, Address, GpuId
 async def challenge(
     platform: Platform, challenger: Address, cluster_id: int, epoch: int, statement: str
 ) -> Plan:
-    """Ask the arbiter for a ruling, with a bond. Raises ReportNotFound."""
+    """Plan to post a bond and ask the arbiter to rule on figures. Raises ReportNotFound."""
     disputes = platform.contract("Disputes")
     root = await posted_reports.root_of(platform, cluster_id, epoch)
     bond = await disputes.read("CHALLENGE_BOND_USD6")
@@ -46,7 +46,7 @@ async def challenge(
 async def refute_by_hardware(
     platform: Platform, challenger: Address, cluster_id: int, epoch: int
 ) -> Plan:
-    """Prove that the posted energy exceeds the hardware's maximum. Raises ReportNotFound."""
+    """Plan to prove that the posted energy exceeds the hardware's limit. Raises ReportNotFound."""
     root = await posted_reports.root_of(platform, cluster_id, epoch)
     text = f"Prove that {_subject(cluster_id, epoch)} has more energy than its hardware can draw."
     disputes = platform.contract("Disputes")
@@ -56,8 +56,9 @@ async def refute_by_hardware(
 async def refute_by_root(
     platform: Platform, challenger: Address, cluster_id: int, epoch: int, url: str
 ) -> Plan:
-    """Prove that the report's root commits to other figures, with the proof from the reporter at
-    `url`. Raises NotFound or InvalidInput.
+    """Plan to prove that the posted figures differ from those under the report's Merkle root.
+
+    The proof comes from the reporter at `url`. Raises NotFound or InvalidInput.
     """
     root = await posted_reports.root_of(platform, cluster_id, epoch)
     bound = verification.binding(await verification.fetch(url, cluster_id, epoch))
@@ -70,7 +71,7 @@ async def refute_by_root(
 async def refute_by_energy(
     platform: Platform, challenger: Address, cluster_id: int, epoch: int, url: str, gpu: str
 ) -> Plan:
-    """Prove that one GPU alone used more energy in the epoch than was posted for the cluster.
+    """Plan to prove that one GPU used more energy than was posted for its whole cluster.
 
     The reporter at `url` provides the GPU's first and last sample and their proofs. `gpu` is its
     UUID or id. Raises NotFound or InvalidInput.
@@ -105,9 +106,9 @@ async def refute_by_energy(
 
 
 async def prove_equivocation(platform: Platform, challenger: Address, evidence: bytes) -> Plan:
-    """Submit an entry of a reporter's `GET /v1/equivocations`, given as JSON.
+    """Plan to prove that a reporter signed two different reports in the same round.
 
-    Raises InvalidInput with the malformed field.
+    `evidence` is a JSON entry of `GET /v1/equivocations`. Raises InvalidInput if it is malformed.
     """
     try:
         entry = from_json(evidence)
@@ -128,7 +129,7 @@ async def prove_equivocation(platform: Platform, challenger: Address, evidence: 
 
 
 async def pay_rewards(platform: Platform, sender: Address, account: Address) -> Plan:
-    """Pay an account its rewards and returned bonds. Two contracts can owe it something."""
+    """Plan to pay an account its dispute rewards and returned bonds."""
     steps = []
     for name, what in (("ReporterRegistry", "rewards"), ("Disputes", "challengers’ bonds")):
         contract = platform.contract(name)
@@ -139,7 +140,7 @@ async def pay_rewards(platform: Platform, sender: Address, account: Address) -> 
 
 
 def paid_usd6(platform: Platform, sent: Sent) -> int:
-    """The sum that the steps of `pay_rewards` paid."""
+    """Sum the rewards and bonds that a sent `pay_rewards` plan paid out."""
     return sum(
         event.fields["amountUsd6"]
         for name in ("ReporterRegistry", "Disputes")
@@ -151,7 +152,7 @@ def paid_usd6(platform: Platform, sent: Sent) -> int:
 
 
 async def uphold(platform: Platform, arbiter: Address, cluster_id: int, epoch: int) -> Plan:
-    """Rule that the disputed figures are correct. Raises NotFound."""
+    """Plan the ruling that the disputed figures are correct. Raises NotFound."""
     dispute = await _require_dispute(platform, cluster_id, epoch)
     text = f"Rule that the figures of {_subject(cluster_id, epoch)} are correct."
     disputes = platform.contract("Disputes")
@@ -172,8 +173,7 @@ async def correct(
     changes: Mapping[str, int],
     blame: bool = False,
 ) -> Plan:
-    """Rule that corrected figures replace the disputed ones. With `blame`, their signers are at
-    fault.
+    """Plan the ruling that corrects disputed figures. With `blame`, their signers are penalised.
 
     Raises NotFound, or InvalidInput if nothing changes or a cluster cannot have such figures.
     """
@@ -198,14 +198,14 @@ async def correct(
 
 
 async def expire(platform: Platform, sender: Address, cluster_id: int, epoch: int) -> Plan:
-    """Settle a dispute on which the arbiter did not rule before the deadline. Raises NotFound."""
+    """Plan to close a dispute on which the arbiter did not rule in time. Raises NotFound."""
     outcome = without_ruling(await _require_dispute(platform, cluster_id, epoch))
     text = f"Settle the dispute of {_subject(cluster_id, epoch)} without a ruling; {outcome}."
     return Plan.of(platform.contract("Disputes").step("lapse", cluster_id, epoch, text=text))
 
 
 async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: int) -> Plan:
-    """Collect the penalty from each signer that is at fault and has not paid.
+    """Plan to collect the penalty from each signer of wrong figures that has not paid yet.
 
     The signatures come from the transaction that posted the report. Raises NotFound if another
     contract posted it, because the transaction's calldata then does not contain them.
@@ -236,8 +236,8 @@ async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: 
 async def set_window(
     platform: Platform, admin: Address, seconds: int, *, allow_stale: bool = False
 ) -> Plan:
-    """Set how long posted figures can be disputed. Raises Incoherent if the oracle would count
-    figures as stale while they wait, unless `allow_stale`."""
+    """Plan to set how long posted figures can be disputed. Raises Incoherent if so long a window
+    would make figures stale on an old oracle, unless `allow_stale`."""
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
             f"a window of {duration(seconds)} is above {duration(DISPUTE_WINDOW_SECONDS)}. This"

@@ -1,4 +1,4 @@
-"""Registration, keys and bonds of reporters, and the reporter set."""
+"""Plans the registration, keys and bonds of reporters, and changes of the reporter set."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def register(
     possession: bytes,
     bond_usd6: int | None = None,
 ) -> Plan:
-    """Register an operator with its reporter key. The default bond is the minimum."""
+    """Plan to register a reporter's operator and key. The default bond is the minimum."""
     registry = platform.contract("ReporterRegistry")
     usd6 = await registry.read("MINIMUM_BOND_USD6") if bond_usd6 is None else bond_usd6
     text = f"Register the reporter key {key} with a bond of {price(usd6)}."
@@ -32,7 +32,7 @@ async def register(
 async def change_key(
     platform: Platform, operator: Address, key: Address, possession: bytes
 ) -> Plan:
-    """Replace a registered operator's key: at once, or after a delay if it is in a set."""
+    """Plan to replace a reporter's key. If it is in a reporter set, the change is delayed."""
     registry, entry = platform.contract("ReporterRegistry"), await read_operator(platform, operator)
     if key == (entry.next_key or entry.key):
         return Plan(note=f"The key {key} is already registered.")
@@ -63,7 +63,7 @@ async def add_bond(platform: Platform, operator: Address, usd6: int) -> Plan:
 
 
 async def leave(platform: Platform, operator: Address) -> Plan:
-    """Request the bond back. The operator must be in no set."""
+    """Plan to request an operator's bond back. The operator must not be in a reporter set."""
     registry = platform.contract("ReporterRegistry")
     wait = duration(await registry.read("EXIT_SECONDS"))
     return Plan.of(
@@ -78,7 +78,7 @@ async def withdraw_bond(platform: Platform, operator: Address) -> Plan:
 
 
 async def schedule_set(platform: Platform, admin: Address, operators: Sequence[Address]) -> Plan:
-    """Schedule the next set. Its reporters propose reports in the order of `operators`."""
+    """Plan to schedule the next reporter set. Reporters take turns in the order of `operators`."""
     text = f"Schedule a set of {counted(len(operators), 'reporter')}: {', '.join(operators)}."
     return Plan.of(
         platform.contract("ReporterRegistry").step("scheduleSet", list(operators), text=text),

@@ -1,4 +1,4 @@
-"""A borrower's transactions. Anybody can repay, collect and release."""
+"""Plans borrowing against shares, repayments, and the release or sale of the collateral."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def plan_borrowing(
     units: int | None = None,
     borrower: Address | None = None,
 ) -> Plan:
-    """Borrow, and move `units` to the loan wallet (default: the fewest needed).
+    """Plan to borrow from an offer, with `units` shares (default: the fewest) as new collateral.
 
     Set `borrower` to borrow on the loan of a lost wallet that the account has replaced.
     """
@@ -102,7 +102,7 @@ async def _outlook(
     amount_usd6: int,
     units: int,
 ) -> str:
-    """Compare the shares' income with the interest, and add warnings about an auction."""
+    """Describe how the shares' income compares with the interest, and the risks of an auction."""
     client, terms = context.contract.client, offer.terms
     value = await context.reader.values.read(loan.cluster_id, await client.block())
     assert value is not None, "the borrower has shares"
@@ -157,7 +157,7 @@ async def _shares_to_add(
 async def plan_repayment(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
-    """Repay `amount_usd6`, at most the debt. None repays the whole loan."""
+    """Plan to repay `amount_usd6` of a loan, or all of it if that is None."""
     position = await context.position(loan)
     debt, stored = position.debt_usd6, position.stored
     if not debt:
@@ -200,7 +200,7 @@ async def plan_release(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
 async def plan_release_to(
     context: ShareLoanContext, loan: ShareLoanId, receiver: Address, units: int | None = None
 ) -> Plan:
-    """Send `units` of a repaid loan's shares to somebody else; if None, all."""
+    """Plan to send a repaid loan's shares to another investor. `units` defaults to all."""
     position = await context.position(loan)
     held = position.shares - position.frozen_shares
     units = held if units is None else units
@@ -222,7 +222,7 @@ async def plan_release_to(
 async def plan_price(
     context: ShareLoanContext, loan: ShareLoanId, price_usd6: int, hours: int = DEFAULT_HOURS
 ) -> Plan:
-    """Offer collateral for sale; a price of 0 withdraws it."""
+    """Plan to offer a loan's collateral for sale. A price of 0 withdraws the offer."""
     require_ranges(
         ShareLoanRefused,
         ("price", price_usd6, 0, UINT64_MAX, price),
@@ -247,9 +247,10 @@ async def plan_price(
 async def wallet_attestation(
     context: ShareLoanContext, loan: ShareLoanId
 ) -> tuple[Address, dict[str, Any] | None]:
-    """Return the loan wallet, and a new attestation for it unless it matches the borrower's.
+    """Return the loan wallet, and an attestation that admits it with the borrower's details.
 
-    Raises NotFound unless the borrower, or its replacement, is attested now.
+    The attestation is None if the wallet has it already. Raises NotFound unless the borrower, or
+    its replacement, is admitted now.
     """
     identity = context.platform.identity
     wallet, holder = await context.contract.wallet_of(loan), await context.contract.holder_of(loan)

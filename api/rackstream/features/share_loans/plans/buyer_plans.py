@@ -1,4 +1,4 @@
-"""The transactions of an auction: lowering its price, and buying collateral."""
+"""Plans purchases of a loan's collateral, and price cuts in its auction."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def _max_price(position: LoanPosition) -> int:
 
 
 def _with_margin(value: int) -> int:
-    """Add 0.1 %, which is the interest of eight hours at the highest rate."""
+    """Add a margin of 0.1 %, which covers eight hours of interest at the highest rate."""
     return value + value // 1_000 + 1
 
 

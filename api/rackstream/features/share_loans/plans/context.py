@@ -1,4 +1,4 @@
-"""Shared state of the loan planners: the contracts, one moment of the chain, and simulation."""
+"""The chain state and helpers that all planners of loans against shares use."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True)
 class ShareLoanContext:
-    """The state of ShareLoans that the next transaction of `account` would see.
+    """The offers and loans that `account`'s next transaction will see, with planning helpers.
 
     Its methods, and the planners that take it, raise ShareLoanRefused.
     """
@@ -55,7 +55,7 @@ class ShareLoanContext:
         return cls(account, platform, reader.contract, reader, moment, book)
 
     async def share_of(self, cluster_id: int) -> ClusterShare:
-        """A cluster's share. Raises UnknownCluster."""
+        """Return a cluster's share token. Raises UnknownCluster."""
         share = (await self.platform.cluster(cluster_id)).share
         if share is None:
             raise ShareLoanRefused("The cluster has no shares yet.", value=cluster_id)
@@ -95,7 +95,7 @@ class ShareLoanContext:
         return await self.reader.position(self.book.loans[loan], self.moment)
 
     async def why_not(self, cluster_id: int, sender: Address, to: Address, units: int) -> str:
-        """The reason why a transfer would be refused, from `HolderDesk.whyNot`."""
+        """Return the rule that would block a share transfer, or an empty string."""
         holder_desk = self.platform.get(HolderDesk)
         return str(
             await holder_desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK)
@@ -106,7 +106,7 @@ class ShareLoanContext:
             raise ShareLoanRefused(words.BLOCKED if reason == BLOCKED else reason)
 
     async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> Step | None:
-        """Plan the approval of dollars. One allowance covers an account's loans and open offers.
+        """Build a stablecoin approval that covers this amount and the account's open offers.
 
         `margin_usd6` of the amount is for future interest. An allowance with half of that margin is
         accepted: otherwise a plan that is rebuilt after its approval would need another one.

@@ -1,4 +1,4 @@
-"""A lender's transactions: offers, calls, forgiveness and assignments."""
+"""Plans a lender's transactions: offering, calling, forgiving and assigning loans."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class LoanOfferDraft:
 
 
 async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
-    """Post an offer that the lender's wallet covers now."""
+    """Plan to post a loan offer. The lender must have the money now."""
     require_ranges(
         ShareLoanRefused,
         ("amount", draft.amount_usd6, 1, UINT64_MAX, price),
@@ -98,7 +98,7 @@ async def plan_cancel(context: ShareLoanContext, offer_id: str) -> Plan:
 
 
 async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
-    """Call a loan: give the borrower notice to repay it."""
+    """Plan to call a loan, which gives the borrower notice to repay it."""
     position = await context.position(loan)
     terms, now = position.history.offer.terms, context.moment.time
     text = (
@@ -124,7 +124,7 @@ async def plan_call_withdrawal(context: ShareLoanContext, loan: ShareLoanId) -> 
 async def plan_forgiveness(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
-    """Forgive `amount_usd6`; if None, all."""
+    """Plan to forgive `amount_usd6` of a loan, or all of it if that is None."""
     position = await context.position(loan)
     max_usd6 = UINT64_MAX if amount_usd6 is None else amount_usd6
     require_ranges(ShareLoanRefused, ("amount", max_usd6, 1, UINT64_MAX, price))
@@ -139,14 +139,13 @@ async def plan_forgiveness(
 
 
 async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: Address) -> Plan:
-    """Hand a loan over to another lender."""
     debt = price((await context.position(loan)).debt_usd6)
     text = f"You give the loan, of which {debt} are owed, to {lender}. This cannot be undone."
     return await context.plan(text, "assign", *loan, lender)
 
 
 async def plan_owed_payment(context: ShareLoanContext, lender: Address) -> Plan:
-    """Pay a lender the repayments that the stablecoin refused before."""
+    """Plan to retry the repayments to a lender whose stablecoin transfer failed earlier."""
     await context.require_payable(lender)
     owed = price(context.book.owed_usd6.get(lender, 0))
     return await context.plan(

@@ -1,4 +1,4 @@
-"""Offers of loans and the history of each loan, from the events of ShareLoans. No I/O."""
+"""Rebuilds loan offers and each loan's history from the events of ShareLoans. No I/O."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class PostedLoanOffer:
 
 @dataclass(frozen=True, slots=True)
 class LoanEntry:
-    """One of LOAN_EVENTS, and its Unix second. IShareLoans describes the fields."""
+    """An event of the ShareLoans contract, with its Unix time."""
 
     event: DecodedEvent
     time: int
@@ -56,7 +56,7 @@ class LoanEntry:
 
 @dataclass(slots=True)
 class LoanHistory:
-    """All loans of one borrower in one cluster. The other attributes are those of the newest.
+    """One borrower's newest loan in a cluster. `entries` also has the events of earlier loans.
 
     Attributes:
         offer: The offer that it was taken from.
@@ -83,7 +83,7 @@ class LoanHistory:
     is_released: bool = False
 
     def latest_day(self, now: int) -> Iterator[LoanEntry]:
-        """The newest loan's entries of the last 24 hours, newest first."""
+        """Yield the current loan's events of the last 24 hours, newest first."""
         for entry in reversed(self.entries):
             if now - entry.time > SECONDS_A_DAY or entry.event.name == "Borrowed":
                 return
@@ -149,7 +149,7 @@ class ShareLoanBook:
             yield from self.running.of(cluster).values()
 
     def after(self, entries: Sequence[LoanEntry]) -> ShareLoanBook:
-        """A new book with these OFFER_EVENTS, LENDER_EVENTS or LOAN_EVENTS applied."""
+        """Return a copy of the book with these events applied."""
         book = ShareLoanBook(
             dict(self.offers), dict(self.loans), dict(self.owed_usd6),
             Groups(self.standing), Groups(self.running), Groups(self.parties), Groups(self.sales),

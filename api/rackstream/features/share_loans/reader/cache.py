@@ -1,6 +1,6 @@
-"""Loans against shares for the pages and the API: each is read once for a block.
+"""Caches loans against shares by block, for the pages and the REST API.
 
-Lists are chosen and ordered from the events alone. Only the loans that are shown cost calls.
+Lists are filtered and sorted from events alone. Only the loans that are shown cost RPC calls.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's counts of open offers and loans, and the lowest rate at which public offers
-    together cover a loan of REAL_USD6."""
+    """A summary of the lending against one cluster's shares. `lowest_rate_bps` is the lowest rate
+    at which the public offers together cover a loan of REAL_USD6."""
 
     cluster_id: ClusterId
     offers: int
@@ -114,8 +114,7 @@ class ShareLoanCache:
         )
 
     async def lending(self, block: Block, after: int, limit: int) -> list[ClusterLending]:
-        """Summarise the first `limit` clusters with open offers or loans and an id above
-        `after`."""
+        """Summarise open offers and loans for up to `limit` clusters, after the id `after`."""
         book = await self.book(block)
         offered = (id_ for id_ in book.standing.names() if any(book.open_offers(block.time, id_)))
 
@@ -131,7 +130,7 @@ class ShareLoanCache:
         return await map_concurrently(summary, clusters, _PARALLEL)
 
     async def unsettled_in_time(self, block: Block, owner: Address) -> list[LoanPosition] | None:
-        """An investor's loans with debt, or with anything left in the loan wallet.
+        """List an investor's loans that still have debt, or anything left in the loan wallet.
 
         Returns None on a timeout, so that the page can still show the holder's income.
         """

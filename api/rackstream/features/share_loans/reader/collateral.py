@@ -12,7 +12,7 @@ from rackstream.types import Address
 
 
 async def read_collateral(platform: Platform, owner: Address) -> list[LoanPosition]:
-    """The loans of `owner`, and of the lost wallets that it has replaced."""
+    """Read the unsettled share loans of `owner`, and of the lost wallets that it has replaced."""
     if platform.deployment.find("ShareLoans") is None:
         return []
     reader = ShareLoanReader(platform)

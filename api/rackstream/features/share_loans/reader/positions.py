@@ -1,4 +1,4 @@
-"""Reads offers of loans, and the state of each loan at one moment."""
+"""Reads offers of loans against shares, and the current state of each loan."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _PARALLEL: Final = 8
 
 
 class ChainMoment(NamedTuple):
-    """A point in time to read: events up to `block`, state at block `at`, Unix second `time`."""
+    """A point in time for reads: events up to `block`, and contract state at block tag `at`."""
 
     block: int
     time: int
@@ -46,7 +46,7 @@ class ChainMoment(NamedTuple):
 
     @classmethod
     async def next(cls, platform: Platform) -> ChainMoment:
-        """The moment that a transaction sent now would see."""
+        """Return the pending block's moment, which a transaction sent now would see."""
         return cls((await platform.client.block()).number, await platform.now(), NEXT_BLOCK)
 
 
@@ -62,7 +62,7 @@ class LoanPhase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FundedLoanOffer:
-    """An open offer. The maker's balance and approval cover `covered_usd6` of its remainder."""
+    """An open loan offer, with the amount that its lender's balance and allowance cover now."""
 
     offer: PostedLoanOffer
     covered_usd6: int
@@ -101,9 +101,9 @@ class LoanPosition:
 
 
 class ShareLoanReader:
-    """Reads a deployment's ShareLoans. Without one, `contract` is None and there are no loans.
+    """Reads loans against shares. Finds none if the platform has no ShareLoans contract.
 
-    All readings raise Unavailable or ChainError.
+    Its methods raise Unavailable or ChainError.
     """
 
     def __init__(self, platform: Platform, market: ShareOfferReader | None = None) -> None:
@@ -120,8 +120,8 @@ class ShareLoanReader:
         return ShareLoanBook() if self._books is None else await self._books.at(block)
 
     async def funded(self, posted: Iterable[PostedLoanOffer], at: At) -> list[FundedLoanOffer]:
-        """Add each offer's covered amount. Sort by cluster, then covered before uncovered, public
-        before reserved, and the lowest rate first."""
+        """Read how much of each offer its lender can fund now. Sorts the result by cluster, then
+        funded before unfunded, public before reserved, and by rate."""
         offers = list(posted)
         makers = {offer.terms.maker for offer in offers}
         found = await map_concurrently(lambda maker: self.funds_of(maker, at), makers, _PARALLEL)
@@ -135,7 +135,7 @@ class ShareLoanReader:
         return sorted(funded, key=_rank)
 
     async def funds_of(self, lender: Address, at: At) -> int:
-        """The part of a lender's dollars that the contract is able to transfer."""
+        """Return the smaller of a lender's stablecoin balance and its allowance."""
         assert self.contract is not None, "a lender has posted an offer there"
         coin = self._platform.stablecoin
         held, approved = await asyncio.gather(
@@ -145,7 +145,7 @@ class ShareLoanReader:
         return min(held, approved)
 
     async def loans_of(self, book: ShareLoanBook, account: Address, at: At) -> list[LoanHistory]:
-        """The loans that an account gave, or that a wallet of its investor took; newest first."""
+        """List the loans that an account lent, or that any wallet of its investor borrowed."""
         if not book.loans:
             return []
         identity = self._platform.identity

@@ -1,4 +1,4 @@
-"""Three estimates of a share's value, for lenders who set a limit. No contract reads them."""
+"""Estimates a share's value in three ways, to help lenders decide how much to lend on it."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def book_value_down(
     supply: int,
     now: int,
 ) -> int:
-    """A whole share's book value: its part of depreciated hardware + reserve − loans.
+    """Compute a share's book value: depreciated hardware plus reserve minus loans, per share.
 
     Loans include amounts still to be drawn. The value is 0 without shares, and after retirement.
     """

@@ -40,7 +40,7 @@ def _service_options(function: Function) -> Function:
 @click.option("--all", "is_all", is_flag=True, help="Also list decided applications.")
 @_service_options
 def list_applications(is_all: bool, **options: Any) -> None:
-    """List the pending applications, oldest first. One that has an investor is a renewal."""
+    """List the pending applications, oldest first. Those that show an investor id are renewals."""
     _ask("GET", "" if is_all else "?state=pending", None, **options)
 
 
@@ -53,7 +53,7 @@ def list_applications(is_all: bool, **options: Any) -> None:
 def approve(
     code: str, investor_id: str | None, reference: str | None, salt: str | None, **options: Any
 ) -> None:
-    """Approve an application; the service then admits its wallet. A renewal keeps its investor."""
+    """Approve an application, which admits its wallet. A renewal keeps its investor id."""
     person = given_investor_id(investor_id, reference, salt)
     names = "country", "investor_class", "days", "add_wallet", "reinstate"
     body = {name: options.pop(name) for name in names} | {
@@ -80,7 +80,7 @@ def _checked(code: str) -> str:
 def _ask(
     method: str, path: str, body: object, service: str, token_file: Path, is_json: bool
 ) -> None:
-    """Send a request, and print the applications in its answer."""
+    """Send a request to the admission service, and print the applications that it returns."""
     import httpx
 
     from rackstream.formatting import utc

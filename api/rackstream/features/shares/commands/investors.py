@@ -59,7 +59,7 @@ def attestation_options(function: Function) -> Function:
 def given_investor_id(
     investor_id: str | None, reference: str | None, salt: str | None
 ) -> bytes | None:
-    """The id that `attestation_options` name, if any."""
+    """Return the investor id from `--investor-id`, or from `--reference` and `--salt`, or None."""
     from rackstream.domain.signing.codec import parse_hex
     from rackstream.features.shares.contract import investor_id_of
 
@@ -73,7 +73,7 @@ def given_investor_id(
 @investor.reads("apply", has_account=True)
 @click.option("--test-dollars", is_flag=True, help="Also ask the platform's faucet for dollars.")
 async def apply(run: Run, test_dollars: bool) -> None:
-    """Apply for admission at the profile's platform. This signs you in, and costs nothing."""
+    """Apply for admission as an investor. You only sign a message, which costs nothing."""
     from rackstream.features.shares import applying
 
     if (page := run.connection.apply_url) is None:
@@ -113,7 +113,7 @@ async def admit(
     days: int,
     renew: bool,
 ) -> None:
-    """Attest to which investor a wallet belongs, so that it can receive shares."""
+    """Admit a wallet: confirm which investor owns it, so that it can receive shares."""
     from rackstream.domain.signing.codec import to_hex
     from rackstream.features.shares import contract, messages, plans, reader
     from rackstream.formatting import SECONDS_A_DAY

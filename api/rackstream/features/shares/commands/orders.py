@@ -59,10 +59,10 @@ async def view(run: Run, order_id: int) -> None:
 async def transfer(
     run: Run, cluster_id: int, owner: Address, to: Address, amount: int, reference: bytes
 ) -> None:
-    """Propose to move frozen shares.
+    """Propose a forced transfer of frozen shares.
 
-    Freeze them first. The trustee then confirms the order, and anybody executes it after 30 days:
-    7 before contract release 0.6.0. Meanwhile the holders of an offered cluster can cancel it.
+    Freeze them first. The trustee then confirms the order, and anybody can execute it after 30 days
+    (7 before contract release 0.6.0). Meanwhile the holders of an offered cluster can cancel it.
     """
     from rackstream.features.shares.plans import propose_transfer
 
@@ -114,7 +114,7 @@ async def execute(run: Run, order_id: int) -> None:
     from rackstream.keys import WELL_KNOWN_ACCOUNTS
 
     if run.connection.account is None and run.platform.chain_id == LOCAL_CHAIN_ID:
-        # Scripts that name no account predate the rule that the new wallet must sign.
+        # On a local chain, sign as the new wallet: older scripts do not name an account here.
         order = await read_order(run.platform, order_id)
         if order.kind is OrderKind.RECOVERY and order.to in WELL_KNOWN_ACCOUNTS:
             run.signer = run.connection.find_signer(f"TEST::{WELL_KNOWN_ACCOUNTS.index(order.to)}")

@@ -53,7 +53,7 @@ async def create(
     payee: Address | None,
     again: bool,
 ) -> None:
-    """Pledge shares. You keep their votes, and the income that you do not assign."""
+    """Pledge shares to a contract. You keep their votes, and any income that you do not assign."""
     from rackstream.features.shares import plans
     from rackstream.formatting import shares
 

@@ -93,7 +93,7 @@ limits = share.noun("limits", "Limit who can hold how many shares.")
 @limits.reads("view")
 @cluster_argument
 async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None) -> None:
-    """Show the limits in force, and the scheduled ones."""
+    """Show who may hold a cluster's shares: the limits in force, and scheduled changes."""
     from rackstream.features.shares.messages import describe_rules
     from rackstream.features.shares.reader import read_rules
 
@@ -124,7 +124,7 @@ async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None
 )
 @click.option("--admit", multiple=True, type=_COUNTRY, help="Country to admit again. Repeatable.")
 async def set_limits(run: Run, cluster_id: int, **options: Any) -> None:
-    """Change limits. Those without an option stay as they are.
+    """Change who may hold a cluster's shares. Limits that you do not name stay as they are.
 
     Looser limits take effect at once. Once shares are issued, tighter ones need seven days' notice
     and then `apply`, and lock-ups cannot be added or extended.
@@ -146,7 +146,6 @@ def limit_change(
     admit: tuple[int, ...],
     **locks: int | None,
 ) -> LimitChange:
-    """The change that the options of `set` describe."""
     from rackstream.features.shares.contract import InvestorClass
     from rackstream.features.shares.plans import LimitChange
 
@@ -161,7 +160,7 @@ def limit_change(
 @limits.sends("apply", signer="anybody")
 @cluster_argument
 async def apply_limits(run: Run, cluster_id: int) -> None:
-    """Put scheduled limits in force after their notice."""
+    """Put scheduled holding limits in force, once their notice period has ended."""
     from rackstream.features.shares import plans
 
     await run.send(await plans.apply_limits(run.platform, run.address, cluster_id))
@@ -228,7 +227,7 @@ async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
     "--shares", "amount", type=SHARES, default=0, help="How many stay frozen. Default: none."
 )
 async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -> None:
-    """Lift or lower a freeze."""
+    """Unfreeze some or all of a wallet's frozen shares."""
     from rackstream.features.shares import plans
     from rackstream.formatting import shares
 
