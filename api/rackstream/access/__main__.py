@@ -78,7 +78,7 @@ async def _run_until_signal(settings: AccessSettings, deployment: Deployment) ->
     try:
         while not stop.is_set():
             try:
-                await watch.look(clock.now())
+                await watch.poll(clock.now())
             except (Unavailable, OSError) as error:
                 # Keep running: a lessee who has filled the disk must still be locked out later.
                 _log.error("step failed", reason=str(error))

@@ -46,13 +46,13 @@ class AccessWatch:
         self._leases: list[GpuLease] | None = None
         self._block = hook.block
 
-    async def look(self, now: int) -> None:
+    async def poll(self, now: int) -> None:
         """Read the leases and update access for the Unix time `now`. If the node is unreachable,
         known leases still begin and end on time."""
         try:
             await self._read()
         except (Unavailable, ChainError) as error:
-            _log.warning("the look at leases is delayed", reason=error.message)
+            _log.warning("polling of leases is delayed", reason=error.message)
         if self._leases is None:
             await self._hook.close_expired(now)
         else:

@@ -66,7 +66,7 @@ def serve(config: Config, say: Say) -> None:
                     if "agent" in config.services and not agents:
                         agents[set_up] = programs.program_of(config, "agent", None)
                         measuring.start_together([agents[set_up]])
-                    watching = _look_after(config, [supervisor, measuring], say)
+                    watching = _monitor(config, [supervisor, measuring], say)
                     due = run_stopped_by_signals(watching)
                 for name in due:
                     keystores.retire(config.keys, name)
@@ -172,7 +172,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
     say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
 
 
-async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
+async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
     """Monitor the services until a key is due for rotation or a command requests a pause. Return
     the names of the services whose keys must be rotated now."""
     platform, has_changed = status.platform_of(config), asyncio.Event()
@@ -209,7 +209,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
                     return due
             if config.own_cluster is None and config.listed is not None:
                 with suppress(RackstreamError, OSError):
-                    await _hand_out(config, platform, submitted, say)
+                    await _submit_manifest(config, platform, submitted, say)
             tell([*await status.check_chain(config, platform), refill])
             has_changed.clear()
             has_successor = any(config.keys.glob(f"*{keystores.NEXT}.json"))
@@ -229,7 +229,9 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
         await platform.client.close()
 
 
-async def _hand_out(config: Config, platform: Platform, submitted: set[bytes], say: Say) -> None:
+async def _submit_manifest(
+    config: Config, platform: Platform, submitted: set[bytes], say: Say
+) -> None:
     """Submit the GPU manifest to the remote reporters once its GPUs are registered on chain."""
     urls = config.gpus.root not in submitted and await parties.reporter_urls(platform, config)
     if urls and await parties.has_gpus(platform, config):

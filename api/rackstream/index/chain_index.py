@@ -26,11 +26,11 @@ from rackstream.index.comparison import ACCOUNTS_PER_MINUTE, IndexComparison
 from rackstream.index.indexer import ChainIndexer
 from rackstream.index.metrics import IndexMetrics
 from rackstream.index.queries import IndexQueries
-from rackstream.service.lifecycle import retry_start, supervise
+from rackstream.service.lifecycle import identity_of, retry_start, supervise
 from rackstream.store.chain_index import ChainIndexStore, IndexBatch
-from rackstream.store.database import Database, DatabaseIdentity
+from rackstream.store.database import Database
 from rackstream.store.errors import DatabaseBusy, DatabaseReadOnly
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.types import Address, ClusterId
 
 _log = structlog.get_logger(__name__)
 
@@ -145,11 +145,8 @@ class ChainIndex:
         await self._indexer.find_target()
         await self._database.migrate()
         registry = self._load_deployment().contracts["ClusterRegistry"]
-        origin = await self._client.block(registry.block)
         # The index needs no account.
-        await self._database.bind(
-            DatabaseIdentity(NOBODY, self._client.chain_id, registry.address, Digest(origin.hash))
-        )
+        await self._database.bind(await identity_of(self._client, NOBODY, registry))
         with suppress(DatabaseBusy, DatabaseReadOnly):
             await self._database.lock.acquire()
         self._is_open = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ClusterRegistry
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_DISTRIBUTIONS: Final = 24
@@ -14,12 +15,10 @@ _DISTRIBUTE_GAS: Final = 132_400
 
 _DISTRIBUTE_BYTES: Final = 150
 
-_DAY_SECONDS: Final = 86_400
-
 
 async def planned_day(registry: ClusterRegistry, interval_seconds: int) -> PlannedDay:
     """Estimate a day's distributions: one for each cluster and interval, at most one an hour."""
-    each = max(1, min(_MAX_DISTRIBUTIONS, _DAY_SECONDS // max(interval_seconds, 1)))
+    each = max(1, min(_MAX_DISTRIBUTIONS, SECONDS_A_DAY // max(interval_seconds, 1)))
     number = each * max(await registry.cluster_count(), 1)
     return PlannedDay(
         f"{number} distributions", [planned(number, _DISTRIBUTE_GAS, _DISTRIBUTE_BYTES)]

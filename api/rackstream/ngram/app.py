@@ -33,6 +33,7 @@ from rackstream.ngram.schemas import (
     check_context,
 )
 from rackstream.service.web.openai_error import openai_error
+from rackstream.service.web.openapi import read_body
 
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
 
@@ -89,10 +90,14 @@ class Service:
         return _json(models_body(self._started_at, self._context_tokens))
 
     async def _chat(self, request: Request) -> Response:
-        return await self._answer("chat", ChatRequest.parse(await _body(request)))
+        return await self._answer(
+            "chat", ChatRequest.parse(await read_body(request, MAX_BODY_BYTES))
+        )
 
     async def _text(self, request: Request) -> Response:
-        return await self._answer("text", TextRequest.parse(await _body(request)))
+        return await self._answer(
+            "text", TextRequest.parse(await read_body(request, MAX_BODY_BYTES))
+        )
 
     async def _answer(self, kind: Kind, parsed: ChatRequest | TextRequest) -> Response:
         _require_model(parsed.model)
@@ -115,7 +120,7 @@ class Service:
         return _json(answer.body())
 
     async def _embeddings(self, request: Request) -> Response:
-        parsed = EmbeddingsRequest.parse(await _body(request))
+        parsed = EmbeddingsRequest.parse(await read_body(request, MAX_BODY_BYTES))
         _require_model(parsed.model)
         counts = [count_tokens(text) for text in parsed.texts]
         check_context(max(counts), 0, self._context_tokens)
@@ -123,7 +128,7 @@ class Service:
         return _json(embeddings_body(vectors, parsed.encoding_format, sum(counts)))
 
     async def _tokenize(self, request: Request) -> Response:
-        parsed = TokenizeRequest.parse(await _body(request))
+        parsed = TokenizeRequest.parse(await read_body(request, MAX_BODY_BYTES))
         return _json(to_json({"count": parsed.count, "max_model_len": self._context_tokens}))
 
 
@@ -162,18 +167,6 @@ class EventStream(Response):
 
 def _part(content: bytes, *, is_last: bool = False) -> dict[str, object]:
     return {"type": "http.response.body", "body": content, "more_body": not is_last}
-
-
-async def _body(request: Request) -> bytes:
-    """The request's body. Raises Oversized above MAX_BODY_BYTES."""
-    parts: list[bytes] = []
-    size = 0
-    async for part in request.stream():
-        size += len(part)
-        if size > MAX_BODY_BYTES:
-            raise Oversized("bytes", size, MAX_BODY_BYTES)
-        parts.append(part)
-    return b"".join(parts)
 
 
 def _require_model(name: str) -> None:

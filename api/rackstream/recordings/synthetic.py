@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from random import Random
 
 from rackstream.errors import OutOfRange
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.recordings.request_trace import LlmRequest, LlmTrace
 
@@ -20,7 +21,6 @@ SELF_MADE = "self-made"
 
 _SEED = 20_240_229
 _START = 1_700_000_000
-_DAY_SECONDS = 86_400
 
 
 def self_made_rows(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) -> Iterator[str]:
@@ -115,8 +115,8 @@ def _series(gpu: int, ticks: int, interval: int) -> TraceSeries:
             burst_until = tick + chance.randrange(5, 40)
         # A daily triangle wave between 15 % and 65 %, in hundredths of a percent: integers give
         # the same series on every machine.
-        phase = (tick * interval + gpu * 600) % _DAY_SECONDS
-        wave = 1_500 + 5_000 * min(phase, _DAY_SECONDS - phase) * 2 // _DAY_SECONDS
+        phase = (tick * interval + gpu * 600) % SECONDS_A_DAY
+        wave = 1_500 + 5_000 * min(phase, SECONDS_A_DAY - phase) * 2 // SECONDS_A_DAY
         busy = wave + chance.randrange(-1_200, 1_201) + (2_500 if tick < burst_until else 0)
         if tick in (comes, leaves) or tick >= silent_until:
             at_ms.append((_START + tick * interval) * 1_000)

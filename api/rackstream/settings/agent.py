@@ -13,9 +13,14 @@ from pydantic_core import PydanticKnownError
 from pydantic_settings import NoDecode
 
 from rackstream.domain.attestation.promise import split_name
-from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import Malformed
-from rackstream.settings.common import ClockKind, DirectorySettings, KeySettings, variables
+from rackstream.settings.common import (
+    Account,
+    ClockKind,
+    DirectorySettings,
+    KeySettings,
+    comma_separated,
+    variables,
+)
 from rackstream.types import (
     LOCAL_CHAIN_ID,
     MAX_BATCH_SAMPLES,
@@ -23,7 +28,6 @@ from rackstream.types import (
     MIN_SAMPLE_INTERVAL_MS,
     UINT32_MAX,
     UINT64_MAX,
-    Address,
 )
 
 
@@ -54,7 +58,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     chain_id: int = Field(ge=1, le=UINT64_MAX)
     """The chain's id."""
 
-    oracle: Address
+    oracle: Account
     """Address of the chain's MetricsOracle, for which the measurements are signed."""
 
     cluster_id: int = Field(ge=1, le=UINT32_MAX)
@@ -168,8 +172,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     @field_validator("reporters", "gpus", mode="before")
     @classmethod
     def _split(cls, value: Any) -> Any:
-        parts = value.split(",") if isinstance(value, str) else value
-        return tuple(str(part).strip().rstrip("/") for part in parts if str(part).strip())
+        return tuple(part.rstrip("/") for part in comma_separated(value))
 
     @property
     def attest_environment(self) -> dict[str, str]:
@@ -180,8 +183,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     @property
     def exporter_urls(self) -> tuple[str, ...]:
         """The URLs of the exporters of the source dcgm or amd."""
-        urls = self.amd_url if self.source is SourceKind.AMD else self.dcgm_url
-        return tuple(url.strip() for url in urls.split(",") if url.strip())
+        return comma_separated(self.amd_url if self.source is SourceKind.AMD else self.dcgm_url)
 
     @field_validator("reporters")
     @classmethod
@@ -195,14 +197,6 @@ class AgentSettings(DirectorySettings, KeySettings):
         if len(set(value)) < len(value):
             raise ValueError("the list contains a reporter twice")
         return value
-
-    @field_validator("oracle", mode="before")
-    @classmethod
-    def _address(cls, value: Any) -> Any:
-        try:
-            return parse_address(value, "oracle")
-        except Malformed as error:
-            raise ValueError(error.message) from None
 
     @model_validator(mode="after")
     def _fitting(self) -> Self:

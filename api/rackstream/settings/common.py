@@ -65,9 +65,14 @@ def _account(value: object) -> Address:
         raise ValueError(error.message) from None
 
 
-def _nodes(value: Any) -> Any:
+def comma_separated(value: Any) -> tuple[str, ...]:
+    """Split a setting at its commas, unless it is a list already, and drop the empty parts."""
     parts = value.split(",") if isinstance(value, str) else value
-    urls = tuple(part.strip() for part in parts if part.strip())
+    return tuple(filter(None, (str(part).strip() for part in parts)))
+
+
+def _nodes(value: Any) -> Any:
+    urls = comma_separated(value)
     for number, url in enumerate(urls, start=1):
         # The error does not contain the URL, because its path is often an API key.
         if not url.startswith(("http://", "https://")):
@@ -85,8 +90,7 @@ def _folder(value: object) -> object:
 
 
 def _origins(value: Any) -> Any:
-    parts = value.split(",") if isinstance(value, str) else value
-    origins = tuple(part.strip() for part in parts if part.strip())
+    origins = comma_separated(value)
     for origin in origins:
         if origin != "*" and not _ORIGIN.fullmatch(origin):
             raise ValueError(
@@ -100,7 +104,7 @@ def _switch_overs(value: Any) -> Any:
     if not isinstance(value, str):
         return value
     epochs: dict[int, Epoch] = {}
-    for part in filter(None, map(str.strip, value.split(","))):
+    for part in comma_separated(value):
         version, _, epoch = part.partition("=")
         try:
             number = parse_uint(version.strip(), "version", UINT32_MAX)

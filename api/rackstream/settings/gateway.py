@@ -10,7 +10,7 @@ from pydantic_settings import NoDecode
 
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Malformed
-from rackstream.settings.common import BookkeepingSettings, Origins, variables
+from rackstream.settings.common import BookkeepingSettings, Origins, comma_separated, variables
 from rackstream.types import Address
 
 _ETHER_CHAINS: Final = frozenset({1, 10, 8_453, 42_161})
@@ -159,8 +159,7 @@ class GatewaySettings(BookkeepingSettings):
     @field_validator("payees", mode="before")
     @classmethod
     def _accounts(cls, value: Any) -> Any:
-        parts = value.split(",") if isinstance(value, str) else value
         try:
-            return tuple(parse_address(part.strip(), "payees") for part in parts if part.strip())
+            return tuple(parse_address(part, "payees") for part in comma_separated(value))
         except Malformed as error:
             raise ValueError(error.message) from None

@@ -22,6 +22,7 @@ from rackstream.settings.common import (
     BookkeepingSettings,
     DirectorySettings,
     SwitchOvers,
+    comma_separated,
     variables,
 )
 from rackstream.types import Address, Epoch
@@ -185,8 +186,7 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         if not isinstance(value, str):
             return value
         pairs: dict[Address, str] = {}
-        parts = filter(None, map(str.strip, value.split(",")))
-        for number, part in enumerate(parts, start=1):
+        for number, part in enumerate(comma_separated(value), start=1):
             account, separator, url = part.partition("=")
             if not separator or not url.startswith(("http://", "https://")):
                 raise ValueError(f"number {number} is not 0xAddress=http://host:port")

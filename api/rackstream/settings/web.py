@@ -13,15 +13,12 @@ from rackstream.settings.common import (
     FinalitySettings,
     NodeUrls,
     Origins,
+    comma_separated,
     variables,
 )
 
 _PublicUrl = Annotated[str, Field(pattern=r"^https?://[\w.:\[\]-]+([/?#]\S*)?$")]
 """A URL that pages show to visitors, so it cannot contain a password."""
-
-
-def _split(value: object) -> object:
-    return [part.strip() for part in value.split(",") if part] if isinstance(value, str) else value
 
 
 class WebSettings(DirectorySettings, FinalitySettings):
@@ -41,7 +38,7 @@ class WebSettings(DirectorySettings, FinalitySettings):
     cache_ms: int = Field(3_000, ge=0, le=60_000)
     """Milliseconds for which the chain's state is cached, for all visitors."""
 
-    rates: Annotated[tuple[FilePath, ...], NoDecode, BeforeValidator(_split)] = ()
+    rates: Annotated[tuple[FilePath, ...], NoDecode, BeforeValidator(comma_separated)] = ()
     """Files of daily exchange rates, separated by commas, for amounts in other currencies. They are
     read again when they change. Default: dollars only.
     """

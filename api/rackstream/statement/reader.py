@@ -24,6 +24,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
+from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
@@ -47,14 +48,6 @@ from rackstream.statement.loans import LoanPayouts
 from rackstream.statement.share_loans import ShareLoanPayments
 from rackstream.types import Address, ClusterId, Digest
 
-_EVENTS: Final = (
-    "StreamFunded",
-    "Transfer",
-    "IncomeAssigned",
-    "HolderRecovered",
-    "IncomeClaimed",
-    "AssignedIncomeClaimed",
-)
 _PARALLEL: Final = 8
 
 
@@ -98,7 +91,7 @@ class StatementReader(EventReader):
             pledged = ShareLoanPayments(self._platform, year, to.number)
         for share in shares:
             contract = ClusterShare(self._client, share.address)
-            events = await self._events(contract, _EVENTS, self._start, to.number)
+            events = await self._events(contract, sorted(LEDGER_EVENTS), self._start, to.number)
             own = _wallets_of(holder, events)
             wallets |= own
             borrowed = await _loans_of(pledged, share, own, events) if pledged else {}

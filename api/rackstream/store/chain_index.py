@@ -23,6 +23,7 @@ from rackstream.domain.revenue.share_replay import IncomeAccount
 from rackstream.domain.revenue.stream_attribution import Earner
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.store.database import Database
+from rackstream.store.driver import unwrap
 from rackstream.store.records import record_of, row_of
 from rackstream.store.tables import index as tables
 from rackstream.types import Address, ClusterId, Digest
@@ -275,9 +276,7 @@ class ChainIndexStore:
             await _add_blocks(connection, batch.blocks)
             if before is not None and batch.blocks and batch.blocks[-1].number > before.number:
                 await _forget_position(connection, before.number)
-            raw = await connection.get_raw_connection()
-            psycopg_connection: psycopg.AsyncConnection = raw.driver_connection  # type: ignore[assignment]
-            async with psycopg_connection.cursor() as cursor:
+            async with (await unwrap(connection)).cursor() as cursor:
                 await _copy(cursor, "chain_events", map(_event_row, batch.events))
                 await _copy(cursor, "income_streams", map(_stream_row, batch.streams))
                 await _copy(cursor, "income_splits", map(_split_row, batch.splits))

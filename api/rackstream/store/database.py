@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import Any, Final, LiteralString, cast
+from typing import Any, Final, LiteralString
 
 from psycopg.errors import ReadOnlySqlTransaction
 from psycopg.rows import namedtuple_row
@@ -42,6 +42,7 @@ from rackstream.store.database_lock import (
     is_pooled,
     is_read_only,
 )
+from rackstream.store.driver import driver, fetch, unwrap
 from rackstream.store.errors import (
     DatabaseDenied,
     DatabaseOfAnother,
@@ -160,12 +161,14 @@ class Database:
         with a `bindparam` for each value. It is compiled once and then sent directly to psycopg,
         because SQLAlchemy's overhead would take most of the time."""
         sql, constants = _compiled(query)
-        async with self.reading() as connection:
-            raw = cast(
-                "WatchedConnection", (await connection.get_raw_connection()).driver_connection
-            )
+        async with driver(self.reading()) as raw:
             cursor = await raw.cursor(row_factory=namedtuple_row).execute(sql, constants | values)
             return await cursor.fetchall()
+
+    async def fetch(self, query: LiteralString, **values: object) -> list[Any]:
+        """Run a query with large binary results through psycopg, and return its rows as tuples."""
+        async with driver(self.reading()) as connection:
+            return await fetch(connection, query, values)
 
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[AsyncConnection]:
@@ -182,8 +185,7 @@ class Database:
         """A transaction, committed durably when the `with` block ends without an error."""
         with translated_errors():
             async with self._engine.begin() as connection:
-                raw = await connection.get_raw_connection()
-                await self.lock.admit(cast("WatchedConnection", raw.driver_connection))
+                await self.lock.admit(await unwrap(connection))
                 yield connection
 
     async def write(self, statement: Executable, values: Mapping[str, Any] | None = None) -> None:

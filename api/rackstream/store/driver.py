@@ -11,14 +11,18 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from rackstream.store.connection import WatchedConnection
 
 
+async def unwrap(connection: AsyncConnection) -> WatchedConnection:
+    """Return the psycopg connection behind an SQLAlchemy connection."""
+    return cast("WatchedConnection", (await connection.get_raw_connection()).driver_connection)
+
+
 @asynccontextmanager
 async def driver(
     pooled: AbstractAsyncContextManager[AsyncConnection],
 ) -> AsyncIterator[WatchedConnection]:
     """Unwrap `Database.reading()` or `Database.writing()` into its psycopg connection."""
     async with pooled as connection:
-        raw = await connection.get_raw_connection()
-        yield cast("WatchedConnection", raw.driver_connection)
+        yield await unwrap(connection)
 
 
 async def fetch(

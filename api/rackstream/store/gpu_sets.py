@@ -10,7 +10,7 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.store.database import Database
-from rackstream.store.driver import driver, fetch
+from rackstream.store.driver import driver
 from rackstream.store.tables.reporter import gpu_sets
 from rackstream.types import ClusterId, Digest
 
@@ -34,8 +34,7 @@ class GpuSetStore:
 
     async def has(self, cluster_id: ClusterId, root: Digest) -> bool:
         query = "select 1 from gpu_sets where cluster_id = %(cluster)s and root = %(root)s"
-        async with driver(self._database.reading()) as connection:
-            return bool(await fetch(connection, query, {"cluster": cluster_id, "root": root}))
+        return bool(await self._database.fetch(query, cluster=cluster_id, root=root))
 
     async def table(self, cluster_id: ClusterId, root: Digest) -> GpuTable | None:
         """The manifest with this root; None if it is unknown."""
@@ -43,15 +42,13 @@ class GpuSetStore:
             "select manifest, roster from gpu_sets"
             " where cluster_id = %(cluster)s and root = %(root)s"
         )
-        async with driver(self._database.reading()) as connection:
-            rows = await fetch(connection, query, {"cluster": cluster_id, "root": root})
+        rows = await self._database.fetch(query, cluster=cluster_id, root=root)
         return await asyncio.to_thread(_table, *rows[0]) if rows else None
 
     async def roster(self, cluster_id: ClusterId, root: Digest) -> bytes | None:
         """The packed roster of the manifest with this root; None if it is not stored."""
         query = "select roster from gpu_sets where cluster_id = %(cluster)s and root = %(root)s"
-        async with driver(self._database.reading()) as connection:
-            rows = await fetch(connection, query, {"cluster": cluster_id, "root": root})
+        rows = await self._database.fetch(query, cluster=cluster_id, root=root)
         return rows[0][0] if rows else None
 
     async def set_roster(self, cluster_id: ClusterId, root: Digest, roster: bytes) -> None:

@@ -27,6 +27,7 @@ from rackstream.store.chain_index import (
 from rackstream.store.connection import WatchedConnection
 from rackstream.store.database import Database
 from rackstream.store.driver import driver
+from rackstream.store.records import record_of
 from rackstream.store.tables.index import IS_FINAL_HOUR
 from rackstream.types import Address, ClusterId, Digest
 
@@ -278,17 +279,7 @@ class IndexSnapshot:
             _PAYMENTS, account=me, block=block, log_index=log_index, limit=limit, sales=sales,
             clusters=[cluster for cluster, _ in lost], accounts=[wallet for _, wallet in lost],
         )  # fmt: skip
-        return [
-            (
-                StoredPayment(
-                    row.block_number, row.log_index, row.cluster_id, row.kind,
-                    to_address(row.account), to_address(row.paid_to), row.amount_usd6,
-                ),
-                row.mined_at,
-                Digest(row.tx_hash),
-            )
-            for row in rows
-        ]  # fmt: skip
+        return [(_payment(row), row.mined_at, Digest(row.tx_hash)) for row in rows]
 
 
 class IndexReader:
@@ -313,6 +304,11 @@ async def _rows(connection: WatchedConnection, query: str, **values: object) -> 
     # Bypass SQLAlchemy, which would take longer than the queries themselves.
     cursor = connection.cursor(binary=True, row_factory=namedtuple_row)
     return await (await cursor.execute(query.encode(), values)).fetchall()
+
+
+def _payment(row: Any) -> StoredPayment:
+    account, paid_to = to_address(row.account), to_address(row.paid_to)
+    return record_of(StoredPayment, row, account=account, paid_to=paid_to)
 
 
 def _position_in(rows: Sequence[Any]) -> Position | None:

@@ -188,10 +188,7 @@ class JournalStore:
                     "select * from channels where (payer, key) in (select * from"
                     " unnest(cast(:payers as bytea[]), cast(:keys as bytea[])))"
                 ),
-                {
-                    "payers": [address_bytes(payer) for payer, _ in places],
-                    "keys": [address_bytes(key) for _, key in places],
-                },
+                channel_columns(places),
             )
             found = [_channel(row) for row in rows]
         return {(channel.payer, channel.key): channel for channel in found}
@@ -208,6 +205,14 @@ class JournalStore:
         query = select(receipts).where(receipts.c.id == receipt_id)
         row = (await self._database.read(query)).one_or_none()
         return None if row is None else stored_receipt(row)
+
+
+def channel_columns(places: Collection[tuple[Address, Address]]) -> dict[str, list[Any]]:
+    """Split (payer, key) pairs into the two arrays that a query unnests."""
+    return {
+        "payers": [address_bytes(payer) for payer, _ in places],
+        "keys": [address_bytes(key) for _, key in places],
+    }
 
 
 def _columns(rows: Sequence[StoredReceipt]) -> Mapping[str, list[Any]]:

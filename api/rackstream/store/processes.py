@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from sqlalchemy import delete, func, select, text, update
 from sqlalchemy.dialects.postgresql import insert
 
-from rackstream.store.connection import WatchedConnection
 from rackstream.store.database import Database
 from rackstream.store.database_lock import IS_PRESENT, fence_absent
+from rackstream.store.driver import unwrap
 from rackstream.store.tables.gateway import partitions, processes
 from rackstream.types import Address
 
@@ -92,10 +92,7 @@ class ProcessStore:
         """Stop the writes of a process that has lost its lock, and free its partitions. Return
         False, and change nothing, if it still holds the lock."""
         async with self._database.writing() as connection:
-            raw = cast(
-                "WatchedConnection", (await connection.get_raw_connection()).driver_connection
-            )
-            if not await fence_absent(raw, process_id):
+            if not await fence_absent(await unwrap(connection), process_id):
                 return False
             await connection.execute(delete(processes).where(processes.c.id == process_id))
         return True

@@ -13,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.store.database import Database
+from rackstream.store.journal import channel_columns
 from rackstream.store.records import record_of
 from rackstream.store.tables.gateway import channels, charges, collected, collections, receipts
 from rackstream.types import Address, ClusterId, Digest, Signature
@@ -96,7 +97,6 @@ class CollectionStore:
         snapshot."""
         async with self._database.snapshot() as connection:
             dues = [_due(row) for row in await connection.execute(_dues(limit))]
-            channels_ = list({(due.payer, due.key): None for due in dues})
             rows = await connection.execute(
                 text(
                     "select id, payer, key, hash, served_at from receipts"
@@ -104,7 +104,7 @@ class CollectionStore:
                     " and (payer, key) in (select * from unnest(cast(:payers as bytea[]),"
                     " cast(:keys as bytea[]))) order by position"
                 ),
-                _pairs(channels_),
+                channel_columns({(due.payer, due.key) for due in dues}),
             )
             return dues, [
                 Leaf(id_, to_address(payer), to_address(key), Digest(hash_), served_at)
@@ -236,7 +236,7 @@ async def _add_collected(connection: AsyncConnection, amounts: Mapping[Place, in
                 " collected_usd6 = collected.collected_usd6 + excluded.collected_usd6"
             ),
             {
-                **_pairs([(payer, key) for payer, key, _ in amounts]),
+                **channel_columns([(payer, key) for payer, key, _ in amounts]),
                 "clusters": [int(work.cluster_id) for _, _, work in amounts],
                 "models": [work.model_id for _, _, work in amounts],
                 "amounts": list(amounts.values()),
@@ -286,10 +286,3 @@ def _due(row: Row[*tuple[Any, ...]]) -> Due:
     payer, key = to_address(row.payer), to_address(row.key)
     work = Work(ClusterId(row.cluster_id), Digest(row.model_id))
     return record_of(Due, row, payer=payer, key=key, work=work, due_usd6=int(row.due_usd6))
-
-
-def _pairs(pairs: Sequence[tuple[Address, Address]]) -> dict[str, list[Any]]:
-    return {
-        "payers": [address_bytes(payer) for payer, _ in pairs],
-        "keys": [address_bytes(key) for _, key in pairs],
-    }

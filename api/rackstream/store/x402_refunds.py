@@ -9,11 +9,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from sqlalchemy import ColumnElement, and_, func, insert, select, update
-from sqlalchemy.sql.functions import coalesce
 
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.store.database import Database
-from rackstream.store.records import record_of
+from rackstream.store.records import record_of, row_of
 from rackstream.store.tables.gateway import exact_payments, exact_refunds
 from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Address, Digest
@@ -86,38 +85,19 @@ class RefundStore:
 
     async def owed_usd6(self) -> int:
         """Return the total that the gateway has yet to refund, including unconfirmed refunds."""
-        async with self._database.reading() as connection:
-            waiting = await connection.scalar(
-                select(coalesce(func.sum(_UNUSED), 0)).where(_IS_OWED)
-            )
-            moving = await connection.scalar(
-                select(coalesce(func.sum(exact_refunds.c.amount_usd6), 0)).where(
-                    exact_refunds.c.tx_hash.is_(None)
-                )
-            )
-        return int(waiting or 0) + int(moving or 0)
+        unsent = await self._sum(_UNUSED, _IS_OWED)
+        unconfirmed = exact_refunds.c.tx_hash.is_(None)
+        return unsent + await self._sum(exact_refunds.c.amount_usd6, unconfirmed)
 
     async def formed_since_usd6(self, at_ms: int) -> int:
         """The total of refunds created since `at_ms`."""
-        query = select(coalesce(func.sum(exact_refunds.c.amount_usd6), 0)).where(
-            exact_refunds.c.formed_at_ms > at_ms
-        )
-        async with self._database.reading() as connection:
-            given = await connection.scalar(query)
-        return int(given or 0)
+        return await self._sum(exact_refunds.c.amount_usd6, exact_refunds.c.formed_at_ms > at_ms)
 
     async def form(self, debt: Debt, calldata: bytes, from_block: int, at_ms: int) -> None:
         """Store a refund before it is sent."""
+        row = row_of(debt, payer=address_bytes(debt.payer), from_block=from_block)
         await self._database.write(
-            insert(exact_refunds).values(
-                payer=address_bytes(debt.payer),
-                nonce=debt.nonce,
-                receipt_hash=debt.receipt_hash,
-                amount_usd6=debt.amount_usd6,
-                calldata=calldata,
-                from_block=from_block,
-                formed_at_ms=at_ms,
-            )
+            insert(exact_refunds).values(**row, calldata=calldata, formed_at_ms=at_ms)
         )
 
     async def open(self) -> Refund | None:
@@ -136,6 +116,10 @@ class RefundStore:
             and_(exact_refunds.c.payer == address_bytes(payer), exact_refunds.c.nonce == nonce)
         )
         return found[0] if found else None
+
+    async def _sum(self, amount: ColumnElement[int], condition: ColumnElement[bool]) -> int:
+        found = await self._database.read(select(func.sum(amount)).where(condition))
+        return int(found.scalar() or 0)
 
     async def _refunds(self, condition: ColumnElement[bool]) -> list[Refund]:
         query = select(exact_refunds).where(condition).order_by(exact_refunds.c.id)

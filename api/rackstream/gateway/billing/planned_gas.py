@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.gateway.billing.minimum_amounts import (
     USUAL_VOUCHERS,
     collection_bytes,
@@ -14,11 +15,9 @@ from rackstream.service.transactions.balance import PlannedDay, planned
 _MAX_COLLECTIONS: Final = 24
 """The most collections planned per day. It usually takes an hour's charges to justify one."""
 
-_DAY_SECONDS: Final = 86_400
-
 
 async def planned_day(collect_seconds: float) -> PlannedDay:
     """Plan a day of collections at this interval, but at most one an hour."""
-    number = max(1, min(_MAX_COLLECTIONS, int(_DAY_SECONDS / collect_seconds)))
+    number = max(1, min(_MAX_COLLECTIONS, int(SECONDS_A_DAY / collect_seconds)))
     use = planned(number, collection_gas(USUAL_VOUCHERS), collection_bytes(USUAL_VOUCHERS))
     return PlannedDay(f"{number} collections of ten vouchers", [use])

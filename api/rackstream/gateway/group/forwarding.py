@@ -70,7 +70,7 @@ class Forwarding:
         if partition is not None:
             self._membership.recent.counts[partition] += 1
             if not await self._serve(partition, scope, receive, send):
-                await self._pass_on(partition, Request(scope, receive), send)
+                await self._forward(partition, Request(scope, receive), send)
         elif UPGRADE in scope and self._is_peer(scope):
             await scope[UPGRADE](link.PROTOCOL, IncomingLink(scope, self._serve))
         else:
@@ -91,7 +91,7 @@ class Forwarding:
             self._membership.requests[partition] -= 1
         return True
 
-    async def _pass_on(self, partition: int, request: Request, send: Send) -> None:
+    async def _forward(self, partition: int, request: Request, send: Send) -> None:
         has_begun = False
 
         async def send_on(message: Message) -> None:

@@ -29,6 +29,7 @@ from pydantic_core import to_json
 from rackstream.domain.payments.reported_weights import ReportedWeights
 from rackstream.errors import UpstreamUnavailable
 from rackstream.features.payments.model_servers import (
+    Ask,
     Report,
     Software,
     field,
@@ -201,21 +202,16 @@ class ModelInfo:
             await asyncio.sleep(pause)
 
     async def _follow_weights(self, served: ServedModel) -> None:
-        question = to_json({"model": served.upstream_model})
+        ask = partial(self._upstreams.ask, served.upstream)
         while True:
             pause = _REFRESH_SECONDS
             try:
                 async with asyncio.timeout(_LEARN_SECONDS):
-                    status, answer = await self._upstreams.ask(
-                        served.upstream, "/api/show", question
-                    )
-                    if status != 200:
-                        status, answer = await self._upstreams.ask(served.upstream, "/info")
-                        answer = answer if status == 200 else None
+                    weights = await read_weights(ask, served.upstream_model)
             except (UpstreamUnavailable, TimeoutError):
                 # The server may restart with other weights.
-                answer, pause = None, _RETRY_SECONDS
-            self._weights[_key(served)] = ReportedWeights.from_answer(answer)
+                weights, pause = None, _RETRY_SECONDS
+            self._weights[_key(served)] = weights
             await asyncio.sleep(pause)
 
     async def _learn(self, served: ServedModel) -> Report | None:
@@ -273,6 +269,14 @@ class ModelInfo:
         if status in _NO_ENDPOINT:
             raise UpstreamUnavailable(f"{served.upstream.host} has no {path}")
         return answer if status == 200 else None
+
+
+async def read_weights(ask: Ask, model: str) -> ReportedWeights | None:
+    """Ask a server which weights it has loaded for a model. Raises UpstreamUnavailable."""
+    status, answer = await ask("/api/show", to_json({"model": model}))
+    if status != 200:
+        status, answer = await ask("/info", None)
+    return ReportedWeights.from_answer(answer) if status == 200 else None
 
 
 def _key(served: ServedModel) -> _Key:

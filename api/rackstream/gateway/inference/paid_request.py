@@ -50,21 +50,13 @@ _BYTES_PER_TOKEN: Final = 3
 
 
 class WholeAnswer(NamedTuple):
-    """A whole answer that has been charged."""
+    """A non-streamed answer. `is_overclaimed` means that the server reported more tokens than the
+    receipt charges."""
 
     body: bytes
     content_type: str
     receipt: Receipt
-
-
-class _Produced(NamedTuple):
-    """A non-streamed answer that is not charged yet. `is_overclaimed` means that the server
-    reported more tokens than will be charged."""
-
-    body: bytes
-    content_type: str
-    receipt: Receipt
-    is_overclaimed: bool
+    is_overclaimed: bool = False
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -165,7 +157,7 @@ class PaidInference:
             ClientDisconnected: Nobody waits for the answer, so the work was stopped.
             StoreUnavailable: The charge could not be recorded; nothing was sent.
         """
-        begun: _Produced | StreamedAnswer | None = None
+        begun: WholeAnswer | StreamedAnswer | None = None
         try:
             self.journal.require_working()
             with WhileConnected(disconnected()) as is_too_late:
@@ -181,7 +173,7 @@ class PaidInference:
             raise
         payment.release()
         self.metrics.served(begun.receipt, is_overclaimed=begun.is_overclaimed)
-        return WholeAnswer(begun.body, begun.content_type, begun.receipt)
+        return begun
 
     async def _begin(
         self,
@@ -189,7 +181,7 @@ class PaidInference:
         choices: list[Choice],
         payment: RequestPayment,
         is_too_late: Callable[[], bool],
-    ) -> _Produced | StreamedAnswer:
+    ) -> WholeAnswer | StreamedAnswer:
         failure: RackstreamError | None = None
         left = [
             choice for choice in choices if payment.cluster_id in (None, choice.served.cluster_id)
@@ -230,7 +222,7 @@ class PaidInference:
 
     async def _begin_at(
         self, request: InferenceRequest, choice: Choice, payment: RequestPayment
-    ) -> _Produced | StreamedAnswer:
+    ) -> WholeAnswer | StreamedAnswer:
         served = choice.served
         await self.model_info.require_fitting(served, request)
         length = self._length(request, served)
@@ -299,7 +291,7 @@ class PaidInference:
         body = answer_format.whole(body, meter.total())
         await payment.begin(work)
         answer_hash = Digest(hashlib.sha256(body).digest())
-        return _Produced(
+        return WholeAnswer(
             body,
             answer.content_type,
             charged(

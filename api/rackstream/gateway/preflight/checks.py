@@ -178,16 +178,14 @@ async def _on_chain_of(setup: Setup, client: ChainClient, fleet: Fleet) -> Async
     """Check the fleet's on-chain state."""
     try:
         now = await chain.now(setup.settings, client)
-        async for finding in check_fleet.clusters(fleet, client, setup.deployment):
-            yield finding
-        async for finding in check_fleet.quotes(fleet, client, setup.deployment, now):
-            yield finding
-        async for finding in check_fleet.leases(fleet, client, setup.deployment, now):
-            yield finding
-        async for finding in check_fleet.statements(fleet, client, setup.deployment):
-            yield finding
-        dollars = stablecoin.Dollars(client, setup.deployment, setup.account)
-        async for finding in dollars.exact(fleet.clusters):
-            yield finding
+        for findings in (
+            check_fleet.clusters(fleet, client, setup.deployment),
+            check_fleet.quotes(fleet, client, setup.deployment, now),
+            check_fleet.leases(fleet, client, setup.deployment, now),
+            check_fleet.statements(fleet, client, setup.deployment),
+            stablecoin.Dollars(client, setup.deployment, setup.account).exact(fleet.clusters),
+        ):
+            async for finding in findings:
+                yield finding
     except RackstreamError as error:
         yield bad("fleet", error.message)

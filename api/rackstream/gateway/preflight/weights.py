@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
-from typing import Any, Final
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import Final
 
 import httpx
 
 from rackstream.domain.payments.model_statement import ModelStatement
-from rackstream.domain.payments.reported_weights import ReportedWeights
-from rackstream.domain.signing.codec import parse_json
-from rackstream.errors import Malformed
+from rackstream.errors import UpstreamUnavailable
+from rackstream.features.payments.model_servers import asker
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
+from rackstream.gateway.inference.model_info import read_weights
 from rackstream.service.preflight.findings import Finding, good, noted
 
 _SUBJECT: Final = "weights"
@@ -28,10 +29,10 @@ async def _compared(
     http: httpx.AsyncClient, served: ServedModel, statement: ModelStatement
 ) -> Finding:
     where = f"{served.upstream.host}, {served.upstream_model}"
-    shown = await _ask(http, served, "/api/show", {"model": served.upstream_model})
-    reported = ReportedWeights.from_answer(shown or await _ask(http, served, "/info"))
-    if reported is not None:
-        return _finding(where, reported.words, reported.digest, reported.stated_in(statement))
+    ask = asker(http, served.upstream.url, served.upstream.headers)
+    with suppress(UpstreamUnavailable):
+        if reported := await read_weights(ask, served.upstream_model):
+            return _finding(where, reported.words, reported.digest, reported.stated_in(statement))
     return noted(
         _SUBJECT,
         f"{where}: not reported. The server does not say which weights it has loaded, so the"
@@ -52,19 +53,3 @@ def _finding(where: str, what: str, reported: str, stated: list[str]) -> Finding
         f" statement names {', '.join(stated)}: load the stated weights, or sell the model under"
         " another name",
     )
-
-
-async def _ask(
-    http: httpx.AsyncClient, served: ServedModel, path: str, question: object = None
-) -> Mapping[str, Any]:
-    """Query a model server, and return its JSON object. Returns an empty one on any failure."""
-    url, headers = f"{served.upstream.url}{path}", dict(served.upstream.headers)
-    try:
-        if question is None:
-            answer = await http.get(url, headers=headers)
-        else:
-            answer = await http.post(url, headers=headers, json=question)
-        found = parse_json(answer.content, path) if answer.is_success else None
-    except (httpx.HTTPError, Malformed):
-        found = None
-    return found if isinstance(found, Mapping) else {}

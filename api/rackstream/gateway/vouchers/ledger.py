@@ -240,11 +240,10 @@ class Channel:
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6
         used = self.spent_usd6 + self.held_usd6
-        unlocked = max(0, used - self.collected_usd6 - self._counted_lock_usd6(now))
         most = min(
             cost.most_usd6,
             self.room_usd6(now) // _ROOM_SHARE,
-            self.payer.lock_above_usd6 - unlocked,
+            self.payer.lock_above_usd6 - self.uncovered_usd6(now),
         )
         if needs_voucher:
             most = min(most, self.promised_usd6 - used)
@@ -373,7 +372,7 @@ class Hold:
         Busy: The payer could pay if the gateway had collected its charges.
     """
 
-    __slots__ = ("_channel", "_charged", "_max_usd6", "_needs_voucher")
+    __slots__ = ("_channel", "_needs_voucher", "charged_usd6", "max_usd6")
 
     def __init__(self, channel: Channel, max_usd6: int, now: int, *, needs_voucher: bool) -> None:
         channel.require_active(now)
@@ -399,7 +398,7 @@ class Hold:
                 limit=max(room, 0),
             )
         channel.require_covered(max_usd6, now)
-        self._channel, self._max_usd6, self._charged = channel, max_usd6, 0
+        self._channel, self.max_usd6, self.charged_usd6 = channel, max_usd6, 0
         self._needs_voucher = needs_voucher
         self._set_aside(max_usd6)
 
@@ -414,24 +413,14 @@ class Hold:
 
         The change can be negative: the final usage of a stream may be lower than the estimate.
         """
-        total = min(total_usd6, self._max_usd6)
-        added = total - self._charged
+        total = min(total_usd6, self.max_usd6)
+        added = total - self.charged_usd6
         self._set_aside(-added)
         self._channel.spent_usd6 += added
-        self._charged = total
+        self.charged_usd6 = total
         return added
-
-    @property
-    def max_usd6(self) -> int:
-        """The most that can be charged."""
-        return self._max_usd6
-
-    @property
-    def charged_usd6(self) -> int:
-        """The request's cost so far."""
-        return self._charged
 
     def release(self) -> None:
         """Release the part of the hold that was not charged."""
-        self._set_aside(self._charged - self._max_usd6)
-        self._max_usd6 = self._charged
+        self._set_aside(self.charged_usd6 - self.max_usd6)
+        self.max_usd6 = self.charged_usd6

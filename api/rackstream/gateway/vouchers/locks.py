@@ -53,8 +53,8 @@ class ChannelLocks:
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
 
-    async def obtain(self, channel: Channel, lock: Lock, seconds: float = LOCK_SECONDS) -> None:
-        """Queue a lock transaction, and wait up to `seconds` until it is confirmed.
+    async def obtain(self, channel: Channel, lock: Lock) -> None:
+        """Queue a lock transaction, and wait up to LOCK_SECONDS until it is confirmed.
 
         Raises:
             PaymentRefused: The contract rejects it.
@@ -71,7 +71,7 @@ class ChannelLocks:
                 self._queue[place] = channel, lock
                 self._wake.set()
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(LOCK_SECONDS):
                 while place in self._queue:
                     await self._changed.wait()
         except TimeoutError:

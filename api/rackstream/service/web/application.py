@@ -33,9 +33,7 @@ def running(
         work = asyncio.ensure_future(run())
 
         def ended(task: asyncio.Future[None]) -> None:
-            if not task.cancelled() and task.exception() is not None:
-                error = task.exception()
-                assert error is not None
+            if not task.cancelled() and (error := task.exception()) is not None:
                 on_failure(error)
 
         work.add_done_callback(ended)

@@ -129,7 +129,7 @@ class BatchStore:
     async def packed(self, ids: Collection[Digest]) -> dict[Digest, bytes]:
         """Load batches by id, in packed form. Batches that were folded into blocks are not
         found."""
-        rows = await self._fetch(
+        rows = await self._database.fetch(
             "select id, packed, body, received_at_ms from batches where id = any(%(ids)b)",
             ids=list(ids),
         )
@@ -139,7 +139,9 @@ class BatchStore:
 
     async def missing(self, ids: Collection[Digest]) -> list[Digest]:
         """Return the ids that are not in the table `batches`."""
-        rows = await self._fetch("select id from batches where id = any(%(ids)b)", ids=list(ids))
+        rows = await self._database.fetch(
+            "select id from batches where id = any(%(ids)b)", ids=list(ids)
+        )
         known = {row[0] for row in rows}
         return [batch_id for batch_id in ids if batch_id not in known]
 
@@ -215,7 +217,7 @@ class BatchStore:
         self, cluster_id: ClusterId, from_ms: int
     ) -> dict[bytes, Progress]:
         """Like `progress`, but keyed by address bytes, which avoids computing checksums."""
-        rows = await self._fetch(
+        rows = await self._database.fetch(
             "select agent, runs from agents where cluster_id = %(cluster)s and runs <> ''"
             " and through_ms >= %(since)s",
             cluster=cluster_id,
@@ -230,7 +232,7 @@ class BatchStore:
     ) -> dict[ClusterId, int]:
         """Count the agents that reported up to `at_ms`, by cluster. Gaps in their data are
         ignored."""
-        rows = await self._fetch(
+        rows = await self._database.fetch(
             "select cluster_id, count(*) from agents where cluster_id = any(%(clusters)s::bigint[])"
             " and through_ms >= %(at)s group by cluster_id",
             clusters=list(clusters),
@@ -243,7 +245,7 @@ class BatchStore:
     ) -> dict[ClusterId, set[bytes]]:
         """The agents that have declared that they sent all samples up to `at_ms`. With
         `gapless_from_ms`, only agents with no missing batch since then."""
-        rows = await self._fetch(
+        rows = await self._database.fetch(
             "select cluster_id, case when length(runs) > %(one)s then runs end,"
             " string_agg(agent, '') from agents"
             " where cluster_id = any(%(clusters)s::bigint[]) and through_ms >= %(at)s"
@@ -302,11 +304,9 @@ class BatchStore:
         self, query: LiteralString, from_ms: int, until_ms: int, **values: object
     ) -> list[Any]:
         limits = {"span": MAX_SPAN_MS, "memory": MEMORY_MS, "root_at": ROOT_AT + 1}
-        return await self._fetch(query, **values, **limits, **{"from": from_ms}, until=until_ms)
-
-    async def _fetch(self, query: LiteralString, **values: object) -> list[Any]:
-        async with driver(self._database.reading()) as connection:
-            return await fetch(connection, query, values)
+        return await self._database.fetch(
+            query, **values, **limits, **{"from": from_ms}, until=until_ms
+        )
 
 
 def packed_row(packed: bytes | None, body: bytes, received_at_ms: int) -> bytes:

@@ -84,9 +84,7 @@ class ClosedShardStore:
             columns.shard == shard,
             columns.root == root,
         )
-        async with self._database.reading() as connection:
-            found: bytes | None = await connection.scalar(query)
-        return found
+        return (await self._database.read(query)).scalar()
 
     async def set_sums(
         self, cluster_id: ClusterId, epoch: Epoch, periods: Sequence[Measured]

@@ -89,8 +89,7 @@ class HistoryStore:
 
     async def of(self, cluster_id: ClusterId) -> History:
         query = "select archived_until, deleted_until from histories where cluster_id = %(cluster)s"
-        async with driver(self._database.reading()) as connection:
-            rows = await fetch(connection, query, {"cluster": cluster_id})
+        rows = await self._database.fetch(query, cluster=cluster_id)
         return History(*rows[0]) if rows else History()
 
     async def archived(self, cluster_id: ClusterId, epochs: Collection[int]) -> list[ArchivedShard]:
@@ -98,14 +97,12 @@ class HistoryStore:
             select epoch, shard, sample_count, checksum from archived_shards
             where cluster_id = %(cluster)s and epoch = any(%(epochs)s::bigint[]) order by 1, 2
         """
-        async with driver(self._database.reading()) as connection:
-            rows = await fetch(connection, query, {"cluster": cluster_id, "epochs": list(epochs)})
+        rows = await self._database.fetch(query, cluster=cluster_id, epochs=list(epochs))
         return [ArchivedShard(*row) for row in rows]
 
     async def removable(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, int]:
         """Count an epoch's samples that archiving would remove from the database, by shard."""
-        async with driver(self._database.reading()) as connection:
-            return dict(await fetch(connection, _COUNT, self._values(cluster_id, epoch)))
+        return dict(await self._database.fetch(_COUNT, **self._values(cluster_id, epoch)))
 
     async def replace_by_file(
         self, cluster_id: ClusterId, file: ArchivedShard, removable: int

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final, LiteralString
+from collections.abc import Collection, Mapping
+from typing import Any, Final
 
 from rackstream.domain.attestation.admission import Claim, JudgedProof, Verdict, claims_in
 from rackstream.domain.attestation.verifier import Chip
 from rackstream.store.database import Database
-from rackstream.store.driver import driver, fetch
+from rackstream.store.driver import driver
 from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
 _JUDGED: Final = "select id, cluster_id, epoch, verdicts from proofs where "
@@ -99,7 +99,7 @@ class ProofStore:
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, digests: Collection[bytes]
     ) -> tuple[list[JudgedProof], dict[bytes, Chip]]:
         """Load an agent's proofs for an epoch, and the certified chips with these `digests`."""
-        rows = await self._rows(
+        rows = await self._database.fetch(
             _KNOWN,
             cluster=cluster_id,
             epoch=epoch,
@@ -117,13 +117,15 @@ class ProofStore:
             _JUDGED + "cluster_id = %(cluster)s and epoch = %(epoch)s"
             " and get_byte(agent, 0) = %(shard)s and received_at_ms < %(before)s"
         )
-        rows = await self._rows(
+        rows = await self._database.fetch(
             query, cluster=cluster_id, epoch=epoch, shard=shard, before=received_before_ms
         )
         return list(map(_judged, rows))
 
     async def with_ids(self, ids: Collection[Digest]) -> list[JudgedProof]:
-        rows = await self._rows(_JUDGED + "id = any(%(ids)s)", ids=list(ids)) if ids else []
+        rows = (
+            await self._database.fetch(_JUDGED + "id = any(%(ids)s)", ids=list(ids)) if ids else []
+        )
         return list(map(_judged, rows))
 
     async def bodies(self, ids: Collection[Digest]) -> list[bytes]:
@@ -131,7 +133,10 @@ class ProofStore:
         import zstandard
 
         query = "select body from proofs where id = any(%(ids)s) order by id"
-        return [zstandard.decompress(body) for (body,) in await self._rows(query, ids=list(ids))]
+        return [
+            zstandard.decompress(body)
+            for (body,) in await self._database.fetch(query, ids=list(ids))
+        ]
 
     async def claims(
         self, pdis: Collection[str], epoch: Epoch, received_before_ms: int
@@ -141,28 +146,26 @@ class ProofStore:
         query = (
             _CLAIMS + "pdi = any(%(pdis)s) and epoch <= %(epoch)s and received_at_ms < %(before)s"
         )
-        rows = await self._rows(query, pdis=list(pdis), epoch=epoch, before=received_before_ms)
+        rows = await self._database.fetch(
+            query, pdis=list(pdis), epoch=epoch, before=received_before_ms
+        )
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
         """Return three counts: the epoch's proofs by shard, all claims up to it, and all
         manifests."""
-        by_shard = await self._rows(
+        by_shard = await self._database.fetch(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",
             cluster=cluster_id,
             epoch=epoch,
         )
-        ((claims, manifests),) = await self._rows(
+        ((claims, manifests),) = await self._database.fetch(
             "select (select count(*) from claims_of_chips where epoch <= %(epoch)s),"
             " (select count(*) from gpu_sets)",
             epoch=epoch,
         )
         return {row[0]: row[1] for row in by_shard}, claims, manifests
-
-    async def _rows(self, query: LiteralString, **values: object) -> Sequence[tuple[Any, ...]]:
-        async with driver(self._database.reading()) as connection:
-            return await fetch(connection, query, values)
 
 
 def _judged(row: tuple[Any, ...]) -> JudgedProof:

@@ -217,7 +217,7 @@ def admitted(wait, client, record, operator, tmp_path):
         watch = AccessWatch(
             client, record.deployment, hook, cluster_id=1, uuids="a", confirmations=confirmations
         )
-        wait(watch.look(epoch_start(epoch)))
+        wait(watch.poll(epoch_start(epoch)))
         return [grant.holder for grant in hook.opened.values()]
 
     return look

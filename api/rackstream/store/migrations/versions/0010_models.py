@@ -7,8 +7,6 @@ from alembic import op
 
 revision = "0010"
 down_revision = "0009"
-branch_labels = None
-depends_on = None
 
 _TABLES = ("charges", "collected", "receipts", "exact_batches", "exact_payments")
 _BY_MODEL = ("charges", "collected")

@@ -9,8 +9,6 @@ from alembic import op
 
 revision = "0015"
 down_revision = "0014"
-branch_labels = None
-depends_on = None
 
 _LEAF_COUNTS = (
     "update collections set leaf_count = own.leaf_count from"

@@ -7,8 +7,6 @@ from alembic import op
 
 revision = "0016"
 down_revision = "0015"
-branch_labels = None
-depends_on = None
 
 _IS_FINAL_HOUR = (
     "substr(topics, 1, 32) ="

@@ -6,8 +6,6 @@ from alembic import op
 
 revision = "0017"
 down_revision = "0016"
-branch_labels = None
-depends_on = None
 
 # The data of `Traded` is: seller, buyer, shares, price, amount, shares left.
 _EARLIER_SALES = r"""

@@ -11,8 +11,6 @@ from sqlalchemy.dialects.postgresql import JSONB
 
 revision = "0018"
 down_revision = "0017"
-branch_labels = None
-depends_on = None
 
 # Consecutive sequence numbers have the same difference to their rank. Runs that ended more than
 # four hours before an agent's newest one are forgotten.

@@ -11,8 +11,6 @@ from alembic import op
 
 revision = "0022"
 down_revision = "0021"
-branch_labels = None
-depends_on = None
 
 _PARTS = ("gpu_ids", "roots", "samples", "signatures")
 
