@@ -36,7 +36,7 @@ from rackstream.domain.payments.x402 import (
 )
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import PaymentRefused
+from rackstream.errors import PaymentRefused, Unavailable
 from rackstream.gateway.x402.facilitator import Facilitator, facilitator_routes
 from tests.support.market import GATEWAY, MERCHANT, MOST, PAYER, Cashier
 
@@ -197,6 +197,22 @@ async def test_facilitator_client__of_an_official_server__verifies_and_settles_o
         False,
         "invalid_exact_evm_nonce_already_used",
     )
+
+
+async def test_settle__no_transaction_yet__is_unavailable_until_a_repeat_succeeds(cashier):
+    payload = await made_by(official(), cashier)
+    body = json.dumps(
+        {"paymentPayload": plain(payload), "paymentRequirements": plain(payload.accepted)}
+    ).encode()
+    before = await cashier.stablecoin.balance_of(PAYER.address)
+
+    with pytest.raises(Unavailable, match="repeat this request"):
+        await Facilitator(cashier.exact, frozenset(), LEAST, settle_seconds=0).settle(body)
+    async with cashier.working():
+        settled = await Facilitator(cashier.exact, frozenset(), LEAST).settle(body)
+
+    assert settled["success"]
+    assert await cashier.stablecoin.balance_of(PAYER.address) == before - MOST
 
 
 async def test_official_server__with_our_facilitator__is_paid_by_an_official_client(

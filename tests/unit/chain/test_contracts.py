@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import astuple
-from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -259,7 +258,10 @@ async def test_read__address_without_code__is_undecodable(client):
 
 async def test_require_history__oracle_as_deployed__has_an_event(market):
     oracle, web3 = market.system.oracle, chain.provider.web3
-    block = next(number for number in count() if web3.eth.get_code(oracle.address, number))
+    first, *_ = web3.eth.get_logs({"address": oracle.address, "fromBlock": 0})
+    receipt = web3.eth.get_transaction_receipt(first["transactionHash"])
+    assert receipt["contractAddress"] == oracle.address
+    block = receipt["blockNumber"]
     client = ChainClient(
         str(chain.provider.http_uri),
         chain_id=networks.provider.chain_id,
