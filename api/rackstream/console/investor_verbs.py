@@ -88,7 +88,7 @@ class InvestorConsole:
 
     def verbs(self) -> Mapping[str, Callable[..., Rows | Record | None]]:
         """Return the console's functions by name."""
-        return {name: self._for_typing(getattr(self, name)) for name in _EXAMPLES}
+        return {name: self._as_verb(getattr(self, name)) for name in _EXAMPLES}
 
     # -- investing ---------------------------------------------------------------------------------
 
@@ -409,7 +409,7 @@ class InvestorConsole:
     def _order(self, who: object, verb: Verb, **values: object) -> Order:
         return self._runner(account_of(self._or_me(who))).order(verb, **values)
 
-    def _for_typing(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
+    def _as_verb(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
         """Wrap a verb: send its order, return its result as plain data, and print its errors."""
         has_own_yes = "yes" in inspect.signature(method).parameters
 

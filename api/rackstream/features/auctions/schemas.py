@@ -58,9 +58,9 @@ def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionA
         running = RunningAuction.from_record(
             lot, min_bid_usd6=sale.min_bid_usd6, enforced_loan=lot.facility
         )
-    return AuctionAnswer(
+    return AuctionAnswer.from_record(
+        sale,
         block=answer_block(block),
-        cluster_id=cluster_id,
         auction=sale.auction.address,
         stage=sale.stage(block.time),
         running=running,
@@ -68,5 +68,4 @@ def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionA
         division=SaleParts.from_record(sale.division) if sale.division else None,
         appraisal=SaleAppraisal.from_record(sale.appraisal) if sale.appraisal else None,
         loans_in_default=list(sale.defaulted.values()),
-        refundable_usd6={bidder: str(usd6) for bidder, usd6 in sale.refundable_usd6.items()},
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from functools import lru_cache
 from typing import Final
@@ -200,21 +200,16 @@ def _read(term: Term, text: str) -> int:
     return term.read({term.key: number}) * (-1 if is_negative else 1)
 
 
+def cost_terms(spec: ClusterSpec) -> CostTerms:
+    """Extract the terms that set a cluster's running cost and reserve."""
+    return CostTerms(Epoch(0), *(getattr(spec, part.name) for part in fields(CostTerms)[1:]))
+
+
 def new_deal(spec: ClusterSpec, shares: int, debts: Iterable[Debt] = ()) -> Deal:
     """Build the financial model of a new cluster. `shares` is in millionths of a share."""
-    terms = CostTerms(
-        Epoch(0),
-        spec.gpu_count,
-        spec.gpu_max_power_watts,
-        spec.pue_bps,
-        spec.tariff_usd6_per_kwh,
-        spec.contracted_rate_usd6_per_gpu_hour,
-        spec.reserve_share_bps,
-        spec.reserve_target_usd6,
-    )
     idle, busy = (spec.gpu_count * w for w in (spec.gpu_idle_power_watts, spec.gpu_max_power_watts))
     hours = spec.depreciation_life_seconds // EPOCH_SECONDS
-    return Deal(terms, idle, busy, shares, hours, debts=tuple(debts))
+    return Deal(cost_terms(spec), idle, busy, shares, hours, debts=tuple(debts))
 
 
 def planned_debt(usd6: int, rate_bps: int, now: int = 0) -> Debt:

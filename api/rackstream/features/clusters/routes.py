@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Final
 
-from fastapi import Query, Request, Response
+from fastapi import Request, Response
 
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, news_of_cluster
 from rackstream.features.clusters.schemas import (
@@ -14,23 +14,16 @@ from rackstream.features.clusters.schemas import (
     cluster_answer,
     clusters_answer,
 )
-from rackstream.kit.web.api import MAX_PAGE, ClusterIdPath, LastEventId, answer
+from rackstream.kit.web.api import AfterQuery, ClusterIdPath, LastEventId, LimitQuery, answer
 from rackstream.kit.web.event_streams import EventStreams, FollowedState
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
-from rackstream.types import UINT32_MAX
 
 routes: Final = Routes(Path(__file__).parent, "clusters")
 
 
 @routes.api("/v1/clusters", ListedClusters, "List clusters")
-async def get_clusters(
-    request: Request,
-    after: Annotated[
-        int, Query(ge=0, le=UINT32_MAX, description="`next` of the page before this one.")
-    ] = 0,
-    limit: Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of clusters.")] = 50,
-) -> Response:
+async def get_clusters(request: Request, after: AfterQuery = 0, limit: LimitQuery = 50) -> Response:
     """Clusters are sorted by id. New ones appear at the end, so earlier pages never change."""
     reading = await site_of(request).get(ChainReader).latest()
     found = await reading.clusters(after, limit)

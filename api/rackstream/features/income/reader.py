@@ -14,6 +14,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, AccountState
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.clusters.reader.blocks import (
     BlockReader,
     ChainReader,
@@ -32,8 +33,6 @@ from rackstream.types import Address, Epoch
 FROZEN_WHOLE: Final = 2**64 - 1
 """The value of `AccountState.frozen` when a whole account is frozen, including its income."""
 
-_COST_SCALE: Final = 36 * 10**9
-
 
 async def newest_block(platform: Platform) -> BlockReader:
     """Return a reader of the newest block, even if not final. A command thus sees the effect of the
@@ -48,12 +47,9 @@ async def holders_part(platform: Platform, cluster_id: int) -> int:
 
 
 async def daily_cost(platform: Platform, cluster_id: int) -> int:
-    """The maximum cost of running a cluster for a day, by the formula of OperatingCost.sol, rounded
-    up to a cent."""
+    """Compute the most that running a cluster can cost in a day, rounded up to a cent."""
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
-    energy = spec.gpu_max_power_watts * spec.pue_bps * spec.tariff_usd6_per_kwh
-    rate = energy + spec.contracted_rate_usd6_per_gpu_hour * 10**7
-    return -(-spec.gpu_count * SECONDS_A_DAY * rate // (_COST_SCALE * CENT)) * CENT
+    return -(-cost_terms(spec).max_cost(SECONDS_A_DAY) // CENT) * CENT
 
 
 async def final_hours(

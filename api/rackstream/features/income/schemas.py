@@ -226,21 +226,19 @@ def income_answer(block: BlockHeader, owner: Address, days: Iterable[AccountDay]
 
 def _holding(row: HoldingRow) -> PortfolioShare:
     account, share = row.account, row.share
-    return PortfolioShare(
+    return PortfolioShare.from_record(
+        share,
+        account,
         cluster_id=row.cluster.reading.id,
-        name=share.name,
-        symbol=share.symbol,
         share=share.address,
-        units=str(account.balance),
-        supply_units=str(share.supply),
-        pledged_units=str(account.encumbered),
-        assigned_units=str(account.assigned),
-        frozen_units=str(account.frozen),
+        units=account.balance,
+        supply_units=share.supply,
+        pledged_units=account.encumbered,
+        assigned_units=account.assigned,
+        frozen_units=account.frozen,
         is_frozen=row.is_frozen,
-        claimable_usd6=str(row.ready.usd6),
-        held_usd6=str(row.claimable.usd6 - row.ready.usd6),
-        claimed_usd6=str(account.claimed_usd6),
-        earned_usd6=str(row.earned),
-        payee=account.payee,
+        claimable_usd6=row.ready.usd6,
+        held_usd6=row.claimable.usd6 - row.ready.usd6,
+        earned_usd6=row.earned,
         rates=income_rates(row.claimable.rates),
     )

@@ -84,7 +84,7 @@ class LeaseTasks(TaskFinder):
             of_leases = await self._lease_tasks(cluster_id, leases, now, warnings) if leases else []
             tasks += of_leases
             if all(task.can_wait for task in of_leases):
-                tasks += self._passing(book, cluster_id, is_last=not leases)
+                tasks += self._payouts(book, cluster_id, is_last=not leases)
         self.warn("lease not settled", sorted(warnings)[:_MAX_WARNINGS])
         return tasks
 
@@ -142,7 +142,7 @@ class LeaseTasks(TaskFinder):
             step = self._contract.pay_refund(holder)
             yield self._task(f"lease-refund/{holder}/{now}", step, owed_usd6)
 
-    def _passing(self, book: LeaseBook, cluster_id: ClusterId, *, is_last: bool) -> Iterator[Task]:
+    def _payouts(self, book: LeaseBook, cluster_id: ClusterId, *, is_last: bool) -> Iterator[Task]:
         due_usd6 = book.due_usd6(cluster_id)
         if due_usd6 >= (1 if is_last else self.context.min_usd6):
             purpose = f"pass-rent/{cluster_id}/{book.passed_usd6.get(cluster_id, 0)}"

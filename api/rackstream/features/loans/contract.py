@@ -99,9 +99,6 @@ class Facility(Contract):
     async def balance_of(self, lender: Address, *, block: At = "latest") -> int:
         return int(await self.read("balanceOf", lender, block=block))
 
-    async def total_supply(self, *, block: At = "latest") -> int:
-        return int(await self.read("totalSupply", block=block))
-
     async def owed_usd6(self, vault_shares: int, *, block: At = "latest") -> int:
         """Convert a number of vault shares to the debt owed to their holder, rounded down."""
         return int(await self.read("convertToAssets", vault_shares, block=block))

@@ -2,38 +2,33 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.features.clusters.messages import both_offices
 from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
 from rackstream.features.offerings.promises import has_safeguards
+from rackstream.features.platform.reader import RoleReader
 from rackstream.features.shares.contract import Order
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.formatting import shares, utc
-from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import Address, ClusterId
+from rackstream.types import ClusterId
 
 _GLOSSARY: Final = "/glossary#legal-order"
 
 
 class OfficerReader:
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, role_reader: RoleReader) -> None:
         self._orders = OpenOrderReader(platform) if has_safeguards(platform) else None
-        self._changes: FollowedEvents | None = None
-        if record := platform.deployment.find("Authority"):
-            names = ["RoleGranted", "RoleRevoked"]
-            self._changes = FollowedEvents(platform.authority, names, record.block)
+        self._roles = role_reader
 
     async def notices(self, block: Block, cluster_id: ClusterId, has_vote: bool) -> list[Notice]:
-        holders = await self._holders(block)
+        members = await self._roles.members(block)
         trustees, agents = (
-            holders[roles.over(power, cluster_id)]
+            members.of(roles.over(power, cluster_id)).keys()
             for power in (roles.TRUSTEE, roles.TRANSFER_AGENT)
         )
         action = Action("See what they can do", _GLOSSARY, "rackstream legal-order list")
@@ -46,16 +41,6 @@ class OfficerReader:
         if has_vote and self._orders:
             notices += _warn_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
         return notices
-
-    @cached(BLOCKS_KEPT)
-    async def _holders(self, block: Block) -> defaultdict[int, set[Address]]:
-        holders: defaultdict[int, set[Address]] = defaultdict(set)
-        for event in await self._changes.until(block.number) if self._changes else ():
-            members = holders[event.fields["roleId"]]
-            (members.add if event.name == "RoleGranted" else members.discard)(
-                event.fields["account"]
-            )
-        return holders
 
 
 def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:

@@ -34,6 +34,7 @@ from rackstream.features.offerings.reader.offerings import (
     OfferingReading,
     unless_broken,
 )
+from rackstream.features.platform.reader import RoleReader
 from rackstream.features.votes.reader import VoteReader
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import BLOCKS_KEPT, cached
@@ -61,7 +62,8 @@ class NoticeReader:
         self.loans = LoanCache(platform)
         self.votes = VoteReader(platform)
         self.auctions = AuctionReader(platform)
-        self._officers = OfficerReader(platform)
+        self.roles = RoleReader(platform)
+        self._officers = OfficerReader(platform, self.roles)
         self._draws = FollowedEvents(
             platform.waterfall, ["ReserveDrawn"], platform.block_of("Waterfall")
         )

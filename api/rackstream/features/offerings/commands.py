@@ -16,7 +16,6 @@ from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_
 
 if TYPE_CHECKING:
     from rackstream.chain.signer import Sent
-    from rackstream.features.clusters.reader.blocks import BlockReader
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -42,12 +41,13 @@ async def list_offerings(run: Run) -> None:
     from rackstream.chain.plan import NEXT_BLOCK
     from rackstream.errors import ChainError
     from rackstream.features.clusters.reader.figures import cluster_page
+    from rackstream.features.income.reader import newest_block
     from rackstream.features.offerings.messages import OfferingPage
     from rackstream.features.offerings.reader.offerings import OfferingReader
     from rackstream.features.offerings.schemas import offerings_answer
     from rackstream.features.offerings.tables import offerings_table
 
-    chain, now = await _newest_block(run), await run.platform.now()
+    chain, now = await newest_block(run.platform), await run.platform.now()
     reader = OfferingReader(run.platform)
     offered, pages = await reader.offered(chain.block.number), []
     for cluster_id in offered:
@@ -69,6 +69,7 @@ async def list_offerings(run: Run) -> None:
 async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> None:
     """Show an offering’s terms, and where the investors’ money is."""
     from rackstream.features.clusters.reader.figures import cluster_page
+    from rackstream.features.income.reader import newest_block
     from rackstream.features.offerings.messages import OfferingPage
     from rackstream.features.offerings.reader.terms import (
         read_offering,
@@ -78,7 +79,7 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
     from rackstream.features.offerings.schemas import offering_answer
     from rackstream.features.offerings.tables import facts_table, money_table
 
-    found, chain = await read_offering(run.platform, cluster_id), await _newest_block(run)
+    found, chain = await read_offering(run.platform, cluster_id), await newest_block(run.platform)
     page = OfferingPage(found, await cluster_page(chain, cluster_id), await run.platform.now())
     if prospectus is not None:
         require_prospectus(prospectus, found)
@@ -370,13 +371,6 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
         kept = totals.released_usd6 - totals.returned_usd6
         text = f"{price(rest)} given back; the supplier keeps {price(kept)}"
         run.say(text, returnedUsd6=rest, keptUsd6=kept)
-
-
-async def _newest_block(run: Run) -> BlockReader:
-    from rackstream.features.clusters.reader.blocks import ChainReader
-
-    platform = run.platform
-    return await ChainReader(platform, depth=0, cache_seconds=0).latest()
 
 
 def _say_refunds(run: Run, sent: Sent) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pathlib
 from typing import Annotated, Final
 
-from fastapi import Path, Query, Request, Response
+from fastapi import Path, Request, Response
 
 from rackstream.errors import TransactionRefused
 from rackstream.features.clusters.documents import DocumentFolder
@@ -21,7 +21,7 @@ from rackstream.features.offerings.schemas import (
     offering_answer,
     offerings_answer,
 )
-from rackstream.kit.web.api import MAX_PAGE, answer
+from rackstream.kit.web.api import AfterQuery, LimitQuery, answer
 from rackstream.kit.web.fields import bare_number
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, site_of
@@ -91,13 +91,7 @@ async def _page(reading: BlockReader, found: OfferingReading) -> OfferingPage:
 
 @routes.api("/v1/offerings", ListedOfferings, "List offerings")
 async def get_offerings(
-    request: Request,
-    after: Annotated[
-        int, Query(ge=0, le=UINT32_MAX, description="`next` of the page before this one.")
-    ] = 0,
-    limit: Annotated[
-        int, Query(ge=1, le=MAX_PAGE, description="Maximum number of offerings.")
-    ] = 50,
+    request: Request, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
     """Offerings are sorted by cluster id. The list is empty if the deployment has no Offering."""
     cache = site_of(request).get(OfferingCache)

@@ -74,10 +74,6 @@ class TermSheet:
         return Term("Outlook", " ".join(map(str.strip, self.outlook.describe())))
 
     @property
-    def max_loans_usd6(self) -> int:
-        return sum(loan.principal_usd6 for loan in self.loans if not loan.is_spare)
-
-    @property
     def locked_until(self) -> dict[str, int]:
         """The end of each investor class's lock-up as a Unix time, omitting past ones. The earlier
         of the charter's date and the date currently on chain applies."""

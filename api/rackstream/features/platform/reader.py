@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address
 
 _ENTRANCES: Final = {
@@ -51,3 +56,33 @@ async def holders_by_role(platform: Platform, role: int | None = None) -> dict[i
 async def members_of(platform: Platform, role: int) -> list[Address]:
     """The current holders of one role, the newest first."""
     return (await holders_by_role(platform, role)).get(role, [])
+
+
+RoleMembers = Groups[int, Address, None]
+"""Maps each role to the accounts that hold it."""
+
+
+class RoleReader:
+    """Follows who holds each role, from events. The contract cannot list a role's holders."""
+
+    def __init__(self, platform: Platform) -> None:
+        self._members: FollowedBook[RoleMembers] | None = None
+        if record := platform.deployment.find("Authority"):
+            names = ["RoleGranted", "RoleRevoked"]
+            events = FollowedEvents(platform.authority, names, record.block)
+            self._members = FollowedBook(events, RoleMembers(), _members_after)
+
+    @cached(BLOCKS_KEPT)
+    async def members(self, block: Block) -> RoleMembers:
+        return await self._members.at(block.number) if self._members else RoleMembers()
+
+
+async def _members_after(before: RoleMembers, events: Sequence[DecodedEvent]) -> RoleMembers:
+    members = RoleMembers(before)
+    for event in events:
+        accounts = members.edit(event.fields["roleId"])
+        if event.name == "RoleGranted":
+            accounts[event.fields["account"]] = None
+        else:
+            accounts.pop(event.fields["account"], None)
+    return members

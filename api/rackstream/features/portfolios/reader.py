@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -12,10 +12,8 @@ from functools import partial
 from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block, ClusterStatus
+from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
@@ -29,14 +27,9 @@ from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyR
 from rackstream.features.share_loans.reader.share_value import book_value_down
 from rackstream.features.trades.orders import Order
 from rackstream.formatting import UNIT
-from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 PARALLEL: Final = 16
-
-
-_Members = Groups[int, Address, None]
-"""Maps each role to the accounts that hold it, from events. The contract cannot list them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,18 +127,13 @@ class PortfolioReader:
         self.accounts = AccountReader(platform, payers)
         self.notices = WalletNotices(self.accounts)
         self.offers = self.accounts.trades.reader
-        self._roles: FollowedBook[_Members] | None = None
-        if record := platform.deployment.find("Authority"):
-            names = ["RoleGranted", "RoleRevoked"]
-            events = FollowedEvents(platform.authority, names, record.block)
-            self._roles = FollowedBook(events, _Members(), _members_after)
 
     async def profile(self, reading: BlockReader, cluster_id: ClusterId) -> ClusterProfile:
         block, shared = reading.block, self.accounts.notices
         cluster, offering, members = await asyncio.gather(
             reading.cluster(cluster_id),
             shared.offerings.at(block, cluster_id),
-            self._members(block),
+            shared.roles.members(block),
         )
         loans = await shared.loans.loans(reading, cluster_id) if offering else None
         operators = [*members.of(roles.over(roles.OPERATOR, cluster_id))]
@@ -228,18 +216,3 @@ class PortfolioReader:
         sale = await shared.sale(block, cluster_id)
         division = sale.winning_division(block.time) if sale else None
         return Default(loans.debts_usd6, loans.value_usd6, division.lenders_usd6 if division else 0)
-
-    @cached(BLOCKS_KEPT)
-    async def _members(self, block: Block) -> _Members:
-        return await self._roles.at(block.number) if self._roles else _Members()
-
-
-async def _members_after(before: _Members, events: Sequence[DecodedEvent]) -> _Members:
-    members = _Members(before)
-    for event in events:
-        accounts = members.edit(event.fields["roleId"])
-        if event.name == "RoleGranted":
-            accounts[event.fields["account"]] = None
-        else:
-            accounts.pop(event.fields["account"], None)
-    return members

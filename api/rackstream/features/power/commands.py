@@ -11,7 +11,14 @@ import click
 
 from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import Function, InputFile, SixDecimals, UtcTime, cluster_argument
+from rackstream.kit.cli.options import (
+    Function,
+    InputFile,
+    SixDecimals,
+    UtcTime,
+    cluster_argument,
+    option_group,
+)
 from rackstream.tables.layout import Layout
 from rackstream.tables.options import layout_option
 from rackstream.types import EPOCH_SECONDS
@@ -57,18 +64,14 @@ def _hour_option(
     )
 
 
-def bill_options(function: Function) -> Function:
-    options: list[Callable[[Function], Function]] = [
-        click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
-        click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),
-        click.option("--usd-rate", type=SixDecimals(), help="Dollars per unit of its currency."),
-        layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
-        click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: fees, taxes."),
-        click.option("--hourly", is_flag=True, help="Show each hour instead of each day."),
-    ]
-    for option in reversed(options):
-        function = option(function)
-    return function
+bill_options = option_group(
+    click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
+    click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),
+    click.option("--usd-rate", type=SixDecimals(), help="Dollars per unit of its currency."),
+    layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
+    click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: fees, taxes."),
+    click.option("--hourly", is_flag=True, help="Show each hour instead of each day."),
+)
 
 
 _prices_option = click.option(

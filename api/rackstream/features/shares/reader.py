@@ -100,13 +100,10 @@ async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
 
 async def transfer_refusal(
     platform: Platform, cluster_id: int, owner: Address, to: Address, amount: int
-) -> str | None:
-    """Return the reason why a share transfer would be refused, or None if it is possible."""
-    await platform.cluster(cluster_id)
-    reason: str = await platform.contract("HolderDesk").read(
-        "whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK
-    )
-    return reason or None
+) -> str:
+    """Return the reason why a share transfer would be refused, or "" if it is possible."""
+    desk = platform.contract("HolderDesk")
+    return str(await desk.read("whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK))
 
 
 async def read_rules(platform: Platform, cluster_id: int) -> Rules:

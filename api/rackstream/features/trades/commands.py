@@ -9,11 +9,11 @@ import click
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     SHARES,
-    Function,
     SixDecimals,
     Wallet,
     again_option,
     cluster_argument,
+    option_group,
 )
 
 if TYPE_CHECKING:
@@ -56,31 +56,26 @@ async def list_market(
     )
 
 
-def _offer_options(function: Function) -> Function:
-    for option in reversed(
-        (
-            cluster_argument,
-            click.option("--shares", type=SHARES, help="How many."),
-            click.option("--dollars", type=SixDecimals(), help="Instead: for at most this amount."),
-            click.option(
-                "--price",
-                type=SixDecimals(),
-                help="Dollars a share. With it, you post an offer that waits for a taker.",
-            ),
-            click.option(
-                "--hours",
-                type=click.IntRange(1, 720),
-                default=_DEFAULT_HOURS,
-                show_default=True,
-                help="How long the offer is open.",
-            ),
-            click.option("--min-shares", type=SHARES, help="The smallest trade that you accept."),
-            click.option("--taker", type=Wallet(), help="The only account that may take it."),
-            again_option,
-        )
-    ):
-        function = option(function)
-    return function
+_offer_options = option_group(
+    cluster_argument,
+    click.option("--shares", type=SHARES, help="How many."),
+    click.option("--dollars", type=SixDecimals(), help="Instead: for at most this amount."),
+    click.option(
+        "--price",
+        type=SixDecimals(),
+        help="Dollars a share. With it, you post an offer that waits for a taker.",
+    ),
+    click.option(
+        "--hours",
+        type=click.IntRange(1, 720),
+        default=_DEFAULT_HOURS,
+        show_default=True,
+        help="How long the offer is open.",
+    ),
+    click.option("--min-shares", type=SHARES, help="The smallest trade that you accept."),
+    click.option("--taker", type=Wallet(), help="The only account that may take it."),
+    again_option,
+)
 
 
 @trade.sends("sell", signer="the seller")

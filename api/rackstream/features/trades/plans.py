@@ -12,7 +12,6 @@ from typing import Final, Protocol, TypeVar
 from rackstream.chain.contracts import (
     ZERO_ADDRESS,
     ClusterShare,
-    HolderDesk,
     IdentityRegistry,
     Stablecoin,
 )
@@ -22,6 +21,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import Conflict, ContractReverted, NotFound, UndecodableAnswer
 from rackstream.features.offerings.delivery_risks import STANDING_OFFER, read_share_warnings
+from rackstream.features.shares.reader import transfer_refusal
 from rackstream.features.trades import messages as words
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.features.trades.messages import TradeRefused, share_count
@@ -271,8 +271,7 @@ class TradePlanner:
         else:
             # The taker is unknown. Simulating a transfer to oneself checks only the maker's rules.
             transfer = maker, maker, offer.shares if offer.is_sale else 0
-        desk = self._platform.get(HolderDesk)
-        rule = await desk.read("whyNot", offer.cluster_id, *transfer, block=NEXT_BLOCK)
+        rule = await transfer_refusal(self._platform, offer.cluster_id, *transfer)
         other_party = "receiver" if offer.is_sale else "sender"
         if rule and (offer.reserved_for or other_party not in rule):
             return words.describe_rule(rule)
@@ -398,8 +397,7 @@ class TradeCheck:
         is_later: bool = False,
     ) -> None:
         self._is_later = is_later
-        self._desk = platform.get(HolderDesk)
-        self._rules = platform.identity
+        self._platform = platform
         self._coin = platform.stablecoin
         self._share = share
         self._offer = offer
@@ -438,7 +436,7 @@ class TradeCheck:
         if not cost:
             return f"The price of {share_count(units)} comes to zero."
         transfer = terms.cluster_id, self._seller, self._buyer, units
-        rule = await self._desk.read("whyNot", *transfer, block=NEXT_BLOCK)
+        rule = await transfer_refusal(self._platform, *transfer)
         is_takers = ("receiver" if terms.is_sale else "sender") in rule
         if rule and not (self._is_later and is_takers and "least holding" in rule):
             return words.describe_rule(rule)
@@ -451,7 +449,7 @@ class TradeCheck:
     async def _nearest(self, units: int) -> list[int]:
         terms = self._offer.terms
         bounds, available, dollars = await asyncio.gather(
-            holding_bounds(self._rules, self._share.address, self._seller, self._buyer),
+            holding_bounds(self._platform.identity, self._share.address, self._seller, self._buyer),
             self._share.read("availableBalanceOf", self._seller),
             self._coin.balance_of(self._buyer),
         )

@@ -277,9 +277,9 @@ class ShareOfferReader:
         return int(min(held, approved)) if refusal == HoldingRefusal.NONE else 0
 
     async def trades(
-        self, cluster_id: int, block: int, limit: int | None = None, before: int | None = None
+        self, cluster_id: int, block: int, limit: int | None = None
     ) -> list[ShareTrade]:
-        return await self.trades_in(await self.history(block), cluster_id, limit, before)
+        return await self.trades_in(await self.history(block), cluster_id, limit, None)
 
     async def trades_in(
         self, book: TradeBook, cluster_id: int, limit: int | None, before: int | None

@@ -6,18 +6,18 @@ All words come from the calldata and the chain. None comes from the proposer's t
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from math import ceil
 from typing import Final
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, cluster_spec
 from rackstream.domain.revenue.debt_service import interest_up
-from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
+from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.plans.calls import VehicleCall
@@ -25,7 +25,7 @@ from rackstream.features.loans.reader.vehicles import debts_of, divide_price
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS
 from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, utc
-from rackstream.types import BPS, Address, ClusterId, Epoch
+from rackstream.types import BPS, Address, ClusterId
 
 _YEAR: Final = 365 * SECONDS_A_DAY
 
@@ -247,5 +247,4 @@ def _rule_of(kind: CallKind | None, agrees: bool) -> str:
 
 def _max_yearly_cost_up(spec: ClusterSpec) -> int:
     """Compute a year's running cost with all GPUs available at maximum power, rounded up."""
-    terms = {part.name: getattr(spec, part.name) for part in fields(CostTerms)[1:]}
-    return ceil(CostTerms(Epoch(0), **terms).max_cost(_YEAR))
+    return ceil(cost_terms(spec).max_cost(_YEAR))

@@ -20,6 +20,17 @@ EPOCH_HELP: Final = "Hours since 1970, as `rackstream cluster uptime` shows them
 DOCUMENT_HELP: Final = "The legal document's SHA-256, or a text of up to 32 bytes."
 
 
+def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
+    """Combine click decorators into one. Help lists the options in the given order."""
+
+    def decorate(function: Function) -> Function:
+        for option in reversed(options):
+            function = option(function)
+        return function
+
+    return decorate
+
+
 class SixDecimals(click.ParamType):
     """Parses an amount of dollars or shares into millionths. Only dollars may have a "$"."""
 

@@ -144,9 +144,9 @@ class LeaseBook:
                 offer_id = fields["offerId"]
                 self.offers[offer_id] = PostedLeaseOffer(offer_id, offer, model, region, offer.gpus)
             case "OfferCancelled":
-                self._leave(fields["offerId"], 0)
+                self._set_gpus_left(fields["offerId"], 0)
             case "Rented":
-                self._leave(fields["offerId"], fields["gpusLeft"])
+                self._set_gpus_left(fields["offerId"], fields["gpusLeft"])
                 offer = self.offers[fields["offerId"]].offer
                 self.leases[fields["leaseId"]] = _rented(event, offer)
             case "Transfer":
@@ -164,7 +164,7 @@ class LeaseBook:
             case _:
                 self.leases[fields["leaseId"]] = _changed(self.leases[fields["leaseId"]], event)
 
-    def _leave(self, offer_id: Digest, gpus: int) -> None:
+    def _set_gpus_left(self, offer_id: Digest, gpus: int) -> None:
         self.offers[offer_id] = replace(self.offers[offer_id], gpus_left=gpus)
 
 

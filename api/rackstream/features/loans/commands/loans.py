@@ -11,13 +11,13 @@ from rackstream.features.offerings.payment_options import WantedPayment, payment
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
-    Function,
     Reference,
     SixDecimals,
     UtcTime,
     Wallet,
     cluster_argument,
     loan_option,
+    option_group,
 )
 
 if TYPE_CHECKING:
@@ -133,55 +133,51 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
         run.say(f"{lender} has nothing to claim from loans of cluster {cluster_id}", paidUsd6="0")
 
 
-def _term_options(function: Function) -> Function:
-    options = (
-        click.option(
-            "--rate-bps",
-            type=click.IntRange(0, 10_000),
-            required=True,
-            help="Interest a year in 1/10,000: 1200 is 12 %.",
-        ),
-        click.option(
-            "--periods",
-            type=click.IntRange(1, 120),
-            required=True,
-            help="Payments, one every 30 days.",
-        ),
-        click.option(
-            "--repayment",
-            type=click.Choice(["level", "equal", "end"]),
-            default="level",
-            show_default=True,
-            help="Level payments, equal parts of the principal, or all of it at the end.",
-        ),
-        click.option(
-            "--lend-until", type=UtcTime(), required=True, help="Lenders can lend until then (UTC)."
-        ),
-        click.option(
-            "--grace-days",
-            type=click.IntRange(60, 120),
-            default=60,
-            show_default=True,
-            help="How late a payment may be before the loan is in default.",
-        ),
-        click.option(
-            "--agent",
-            type=Wallet(),
-            help="Before contract release 0.5.0: who acts for lenders.",
-        ),
-        click.option(
-            "--without-refinancing",
-            is_flag=True,
-            help="Allow --repayment end although no spare facility can refinance the loan.",
-        ),
-        click.option(
-            "--beyond-income", is_flag=True, help="Borrow more than today's income can serve."
-        ),
-        click.option("--outside-agent", is_flag=True, help="Name an agent who cannot lend."),
-    )
-    for option in reversed(options):
-        function = option(function)
-    return function
+_term_options = option_group(
+    click.option(
+        "--rate-bps",
+        type=click.IntRange(0, 10_000),
+        required=True,
+        help="Interest a year in 1/10,000: 1200 is 12 %.",
+    ),
+    click.option(
+        "--periods",
+        type=click.IntRange(1, 120),
+        required=True,
+        help="Payments, one every 30 days.",
+    ),
+    click.option(
+        "--repayment",
+        type=click.Choice(["level", "equal", "end"]),
+        default="level",
+        show_default=True,
+        help="Level payments, equal parts of the principal, or all of it at the end.",
+    ),
+    click.option(
+        "--lend-until", type=UtcTime(), required=True, help="Lenders can lend until then (UTC)."
+    ),
+    click.option(
+        "--grace-days",
+        type=click.IntRange(60, 120),
+        default=60,
+        show_default=True,
+        help="How late a payment may be before the loan is in default.",
+    ),
+    click.option(
+        "--agent",
+        type=Wallet(),
+        help="Before contract release 0.5.0: who acts for lenders.",
+    ),
+    click.option(
+        "--without-refinancing",
+        is_flag=True,
+        help="Allow --repayment end although no spare facility can refinance the loan.",
+    ),
+    click.option(
+        "--beyond-income", is_flag=True, help="Borrow more than today's income can serve."
+    ),
+    click.option("--outside-agent", is_flag=True, help="Name an agent who cannot lend."),
+)
 
 
 @loan.sends("propose", signer="the sponsor or the trustee")

@@ -11,12 +11,12 @@ import click
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     ID,
-    Function,
     InputFile,
     SixDecimals,
     UtcTime,
     Wallet,
     again_option,
+    option_group,
 )
 
 if TYPE_CHECKING:
@@ -133,13 +133,14 @@ def total(run: Run, sent: Sent, event_name: str) -> int:
     return sum(event.fields["amountUsd6"] for event in events)
 
 
-def receipt_options(function: Function) -> Function:
-    function = click.option(
-        "--file", "path", type=InputFile(), help="Instead: a saved answer of GET /v1/receipts/ID."
-    )(function)
-    return click.option(
+receipt_options = option_group(
+    click.option(
         "--gateway", "url", metavar="URL", help="The gateway, such as https://gateway.example."
-    )(function)
+    ),
+    click.option(
+        "--file", "path", type=InputFile(), help="Instead: a saved answer of GET /v1/receipts/ID."
+    ),
+)
 
 
 @payment.reads("trace")
@@ -174,21 +175,18 @@ async def traced(
 _optional_cluster = click.argument("cluster_id", metavar="[CLUSTER]", type=ID, required=False)
 
 
-def stuck_options(function: Function) -> Function:
-    for option in (
-        click.option("--treasury", is_flag=True, help="Include the fees owed to the treasury."),
-        click.option("--least", "min_usd6", type=SixDecimals(), help="Skip smaller amounts."),
-        click.option(
-            "--gateway",
-            "gateways",
-            type=Wallet(),
-            multiple=True,
-            help="Also search the cluster's address at this gateway. Repeatable. Gateways that"
-            " have settled or collected for the cluster are always searched.",
-        ),
-    ):
-        function = option(function)
-    return function
+stuck_options = option_group(
+    click.option(
+        "--gateway",
+        "gateways",
+        type=Wallet(),
+        multiple=True,
+        help="Also search the cluster's address at this gateway. Repeatable. Gateways that"
+        " have settled or collected for the cluster are always searched.",
+    ),
+    click.option("--least", "min_usd6", type=SixDecimals(), help="Skip smaller amounts."),
+    click.option("--treasury", is_flag=True, help="Include the fees owed to the treasury."),
+)
 
 
 @payment.reads("stuck")

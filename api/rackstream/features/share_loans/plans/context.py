@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from rackstream.chain.contracts import ClusterShare, HolderDesk
+from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
@@ -19,6 +19,7 @@ from rackstream.features.share_loans.reader.positions import (
     LoanPosition,
     ShareLoanReader,
 )
+from rackstream.features.shares.reader import transfer_refusal
 from rackstream.features.trades.messages import BLOCKED
 from rackstream.features.trades.plans import money_obstacle
 from rackstream.formatting import price
@@ -95,11 +96,7 @@ class ShareLoanContext:
         return await self.reader.position(self.book.loans[loan], self.moment)
 
     async def why_not(self, cluster_id: int, sender: Address, to: Address, units: int) -> str:
-        """Return the rule that would block a share transfer, or an empty string."""
-        holder_desk = self.platform.get(HolderDesk)
-        return str(
-            await holder_desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK)
-        )
+        return await transfer_refusal(self.platform, cluster_id, sender, to, units)
 
     async def require_payable(self, *parties: Address) -> None:
         if reason := await money_obstacle(self.platform.stablecoin, *parties):

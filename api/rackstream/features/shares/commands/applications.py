@@ -11,20 +11,20 @@ import click
 
 from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import Function, json_option
+from rackstream.kit.cli.options import json_option, option_group
 
 application = Noun("application", "List, approve and reject investors' applications for admission.")
 
 
-def _service_options(function: Function) -> Function:
-    service = click.option(
+_service_options = option_group(
+    click.option(
         "--service",
         metavar="URL",
         default="http://127.0.0.1:8600",
         show_default=True,
         help="The admission service.",
-    )
-    token = click.option(
+    ),
+    click.option(
         "--token-file",
         type=click.Path(exists=True, dir_okay=False, path_type=Path),
         envvar="RACKSTREAM_ADMISSIONS_TOKEN_FILE",
@@ -32,8 +32,9 @@ def _service_options(function: Function) -> Function:
         default="var/admissions.token",
         show_default=True,
         help="The file with the service's token.",
-    )
-    return service(token(json_option(function)))
+    ),
+    json_option,
+)
 
 
 @application.command("list")

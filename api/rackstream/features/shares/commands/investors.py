@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import Function, Wallet
+from rackstream.kit.cli.options import Wallet, option_group
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -17,7 +17,7 @@ investor = Noun("investor", "Admit wallets as investors, so that they can receiv
 
 _NO_INVESTOR = "--investor-id is required, or --reference and --salt"
 
-_ATTESTATION_OPTIONS = (
+attestation_options = option_group(
     click.option(
         "--investor-id",
         metavar="HEX",
@@ -48,12 +48,6 @@ _ATTESTATION_OPTIONS = (
         help="How long the attestation is valid.",
     ),
 )
-
-
-def attestation_options(function: Function) -> Function:
-    for option in reversed(_ATTESTATION_OPTIONS):
-        function = option(function)
-    return function
 
 
 def given_investor_id(

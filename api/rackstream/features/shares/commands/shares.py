@@ -83,7 +83,8 @@ async def check_transfer(
     """Say whether shares can be transferred now, and if not, why."""
     from rackstream.features.shares.reader import transfer_refusal
 
-    reason = await transfer_refusal(run.platform, cluster_id, owner, to, amount)
+    await run.platform.cluster(cluster_id)
+    reason = await transfer_refusal(run.platform, cluster_id, owner, to, amount) or None
     run.show({"isPossible": reason is None, "reason": reason}, reason or "the transfer is possible")
 
 
