@@ -11,7 +11,6 @@ Missing proofs of the last two hours are sent too, if still needed. No failure h
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -25,6 +24,7 @@ import structlog
 
 from rackstream.agent.collector import Collector
 from rackstream.agent.sender import Verdict, read_answer
+from rackstream.atomic_files import write_atomically
 from rackstream.clock import Clock
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.attestation.proofs import (
@@ -262,12 +262,7 @@ class Prover:
         """Save a proof for resending after a restart. A failed write is only logged."""
         try:
             self.folder.mkdir(exist_ok=True)
-            partial = (self.folder / name).with_suffix(".part")
-            with partial.open("wb") as file:
-                file.write(body)
-                file.flush()
-                os.fsync(file.fileno())
-            partial.replace(self.folder / name)
+            write_atomically(self.folder / name, body)
         except OSError as error:
             _log.warning("proof not stored", error=error.strerror)
 

@@ -33,13 +33,12 @@ A file is replaced atomically, so readers never see a partial one.
 from __future__ import annotations
 
 import json
-import os
-import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.atomic_files import write_atomically
 from rackstream.domain.signing.codec import json_integer, parse_address, parse_uint
 from rackstream.errors import DeploymentMalformed, DeploymentMissing, InvalidInput
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address, Epoch
@@ -221,18 +220,7 @@ def save(directory: Path, deployment: Deployment) -> Path:
     """Atomically write `deployment` to its chain's file; returns the path."""
     directory.mkdir(parents=True, exist_ok=True)
     path = path_of(directory, deployment.chain_id)
-    text = json.dumps(to_json(deployment), indent=2) + "\n"
-    descriptor, temporary = tempfile.mkstemp(prefix=path.name, dir=directory)
-    try:
-        with os.fdopen(descriptor, "w") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        Path(temporary).chmod(0o644)
-        os.replace(temporary, path)
-    except BaseException:
-        Path(temporary).unlink(missing_ok=True)
-        raise
+    write_atomically(path, json.dumps(to_json(deployment), indent=2).encode() + b"\n")
     return path
 
 

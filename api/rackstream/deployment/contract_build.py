@@ -24,6 +24,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.atomic_files import write_atomically
 from rackstream.chain import contract_releases
 from rackstream.chain.record import release_sources
 
@@ -87,7 +88,7 @@ def ensure_compiled(
             _forget(ape_cache, stale)
             (load or _load)()
             compiled = {"sources": digests, "contracts": _contracts_digest(ape_cache)}
-            _replace(mark, json.dumps(compiled, indent=1, sort_keys=True))
+            write_atomically(mark, json.dumps(compiled, indent=1, sort_keys=True).encode())
         return stale
 
 
@@ -179,13 +180,7 @@ def _forget(ape_cache: Path, stale: frozenset[str]) -> None:
         for name, contract in manifest.get("contractTypes", {}).items()
         if contract.get("sourceId") not in stale
     }
-    _replace(ape_cache, json.dumps(manifest))
-
-
-def _replace(path: Path, text: str) -> None:
-    replacement = path.with_suffix(".new")
-    replacement.write_text(text)
-    replacement.replace(path)
+    write_atomically(ape_cache, json.dumps(manifest).encode())
 
 
 def save_sources(release: str) -> Path:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
 import secrets
-import tempfile
 from pathlib import Path
 from typing import Final
 
 from eth_account import Account
 
+from rackstream.atomic_files import write_atomically
 from rackstream.kit.cli.accounts import address_in, password_file_of
 from rackstream.types import Address
 
@@ -67,8 +66,4 @@ def _move(source: Path, target: Path) -> None:
 
 def write_private(path: Path, text: str) -> None:
     """Write a file atomically and durably, readable by its owner alone."""
-    with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=path.parent, delete=False) as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(file.name, path)
+    write_atomically(path, text.encode(), 0o600)

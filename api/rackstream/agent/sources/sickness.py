@@ -6,7 +6,6 @@ still works as specified.
 
 from __future__ import annotations
 
-import os
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -18,6 +17,7 @@ from urllib.parse import quote
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
+from rackstream.atomic_files import write_atomically
 from rackstream.domain.telemetry import xids
 from rackstream.errors import ConfigurationError
 
@@ -199,10 +199,5 @@ class SicknessWatch:
             return
         with suppress(OSError):
             self._file.parent.mkdir(exist_ok=True)
-            partial = self._file.with_suffix(".part")
-            with partial.open("wb") as output:
-                output.write(_STORED.dump_json((self._energy_mj, self._memory)))
-                output.flush()
-                os.fsync(output.fileno())
-            partial.replace(self._file)
+            write_atomically(self._file, _STORED.dump_json((self._energy_mj, self._memory)))
             self._stored = self._memory

@@ -13,8 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
-import tempfile
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -25,6 +23,7 @@ import httpx
 import structlog
 from platformdirs import user_data_path
 
+from rackstream.atomic_files import write_atomically
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Authority, MetricsOracle
 from rackstream.chain.record.published import download, require_safe
@@ -216,8 +215,6 @@ class Directory:
         text = json.dumps({"services": [entry.to_json() for entry in self.stored()]})
         try:
             self._path.parent.mkdir(parents=True, exist_ok=True)
-            with tempfile.NamedTemporaryFile("w", dir=self._path.parent, delete=False) as file:
-                file.write(text)
-            os.replace(file.name, self._path)
+            write_atomically(self._path, text.encode(), 0o600)
         except OSError as error:
             _log.warning("the platform's URLs are kept in memory only", reason=str(error))

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import json
 import os
-import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from platformdirs import user_config_path
 
+from rackstream.atomic_files import write_atomically
 from rackstream.errors import ConfigurationError
 
 
@@ -84,11 +84,10 @@ def save(profiles: Profiles) -> None:
         }
         for name, profile in profiles.by_name.items()
     }
+    text = json.dumps({"current": profiles.current, "profiles": entries}, indent=2)
     try:
         path().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with tempfile.NamedTemporaryFile("w", dir=path().parent, delete=False) as file:
-            json.dump({"current": profiles.current, "profiles": entries}, file, indent=2)
-        os.replace(file.name, path())
+        write_atomically(path(), text.encode(), 0o600)
     except OSError as error:
         raise ConfigurationError(f"{path()} cannot be written: {error.strerror}") from error
 
