@@ -10,6 +10,7 @@ from sqlalchemy import Row, Table, and_, bindparam, delete, func, select
 from sqlalchemy.dialects.postgresql import Insert, insert
 
 from rackstream.domain.signing.codec import address_bytes, to_address
+from rackstream.domain.telemetry.equivocation import SignedReport, split_signatures
 from rackstream.store.database import Database
 from rackstream.store.records import pack_words, record_of, row_of, unpack_words
 from rackstream.store.tables.reporter import counted, cursor, proposals, reports
@@ -33,6 +34,14 @@ class PostedReport:
     tx_hash: Digest
     block_number: int
     block_hash: Digest
+
+    def signed_reports(self) -> list[SignedReport]:
+        """Return the report once for each signature; empty if the signatures are unknown."""
+        if self.round is None or self.figures is None or self.signatures is None:
+            return []
+        return split_signatures(
+            self.reporter_set_id, self.epoch, self.round, self.root, self.figures, self.signatures
+        )
 
 
 @dataclass(frozen=True, slots=True)

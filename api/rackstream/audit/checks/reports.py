@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, field, replace
 from itertools import chain
 from typing import Final
 
@@ -36,16 +36,15 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import agent_domain, oracle_domain
 from rackstream.domain.signing.merkle import merkle_root
-from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.domain.telemetry.equivocation import split_signatures
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.domain.telemetry.reports import ClusterReport, quorum, report_digest
+from rackstream.domain.telemetry.reports import ClusterReport, quorum
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.errors import BadSignature, InvalidInput, NotFound, RackstreamError
 from rackstream.formatting import utc
 from rackstream.types import (
     GRACE_SECONDS,
-    SIGNATURE_BYTES,
     Address,
     ClusterId,
     Digest,
@@ -319,19 +318,11 @@ class ReportCheck:
 
     def _signers(self, call: PostedCall) -> list[Address | None]:
         """The account behind each signature; None for an invalid one."""
-        header = call.header
-        digest = report_digest(
-            self._reports,
-            header.reporter_set_id,
-            Epoch(header.epoch),
-            header.round,
-            Digest(header.root),
-            call.figures,
-        )
+        set_id, epoch, round_, root = astuple(call.header)
         signers: list[Address | None] = []
-        for at in range(0, len(call.signatures), SIGNATURE_BYTES):
+        for report in split_signatures(set_id, epoch, round_, root, call.figures, call.signatures):
             try:
-                signers.append(recover(digest, call.signatures[at : at + SIGNATURE_BYTES]))
+                signers.append(report.signer(self._reports))
             except BadSignature:
                 signers.append(None)
         return signers

@@ -16,7 +16,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain, word
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.domain.telemetry.reports import ClusterReport, report_digest
+from rackstream.domain.telemetry.reports import ClusterReport, report_message
 from rackstream.types import Address, ClusterId, Digest, Epoch
 
 _POST: Final = keccak256(b"postReport((uint32,uint32,uint32,bytes32),uint256[],bytes)")[:4]
@@ -75,7 +75,7 @@ class HourlyReports:
     def _call(self, epoch: Epoch, report: ClusterReport, packed: int) -> bytes:
         # The root of a tree with one leaf is the leaf.
         root = report.leaf(epoch)
-        digest = report_digest(self.domain, self.set_id, epoch, 0, root, [packed])
+        digest = report_message(self.domain, self.set_id, epoch, 0, root, [packed]).digest
         signature = self.reporter.sign(digest)
         words = (self.set_id, epoch, 0, int.from_bytes(root), 6 * 32, 8 * 32, 1, packed)
         padded = word(len(signature)) + signature.ljust(96, b"\0")

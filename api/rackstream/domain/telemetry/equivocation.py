@@ -17,7 +17,8 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import recover
-from rackstream.domain.telemetry.reports import report_digest
+from rackstream.domain.telemetry.figures import clusters_in
+from rackstream.domain.telemetry.reports import report_message
 from rackstream.types import (
     SIGNATURE_BYTES,
     UINT32_MAX,
@@ -43,13 +44,23 @@ class SignedReport:
 
     def digest(self, domain: Eip712Domain) -> Digest:
         """The signed digest. `domain` comes from `oracle_domain`."""
-        return report_digest(
+        return report_message(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
-        )
+        ).digest
 
     def signer(self, domain: Eip712Domain) -> Address:
         """The signer's account. `domain` comes from `oracle_domain`. Raises BadSignature."""
         return recover(self.digest(domain), self.signature)
+
+
+def split_signatures(
+    set_id: int, epoch: Epoch, round_: int, root: Digest, figures: tuple[int, ...], joined: bytes
+) -> list[SignedReport]:
+    """Split a posted report into one signed report for each of its concatenated signatures."""
+    signatures = (
+        joined[at : at + SIGNATURE_BYTES] for at in range(0, len(joined), SIGNATURE_BYTES)
+    )
+    return [SignedReport(set_id, epoch, round_, root, figures, Signature(it)) for it in signatures]
 
 
 def parse_signed_report(value: object, field: str) -> SignedReport:
@@ -84,11 +95,11 @@ class Equivocation:
 
     @property
     def first_index(self) -> int:
-        return _clusters(self.first).index(self.cluster_id)
+        return clusters_in(self.first.figures).index(self.cluster_id)
 
     @property
     def second_index(self) -> int:
-        return _clusters(self.second).index(self.cluster_id)
+        return clusters_in(self.second.figures).index(self.cluster_id)
 
 
 def equivocation(
@@ -98,11 +109,7 @@ def equivocation(
     if first == second or (first.root, first.figures) == (second.root, second.figures):
         return None
     rounds = {(report.reporter_set_id, report.epoch, report.round) for report in (first, second)}
-    common = set(_clusters(first)) & set(_clusters(second))
+    common = set(clusters_in(first.figures)) & set(clusters_in(second.figures))
     if len(rounds) > 1 or not common:
         return None
     return Equivocation(reporter, min(common), first, second)
-
-
-def _clusters(report: SignedReport) -> list[ClusterId]:
-    return [ClusterId(word >> 160) for word in report.figures]

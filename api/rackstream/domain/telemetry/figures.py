@@ -106,6 +106,11 @@ class ClusterFigures:
         )
 
 
+def clusters_in(words: Iterable[int]) -> list[ClusterId]:
+    """Return the cluster of each packed word of figures, without validating the word."""
+    return [ClusterId(word >> 160) for word in words]
+
+
 class Measured(NamedTuple):
     """Unrounded sums of GPU time and energy over a time window. Adjacent windows can be added."""
 

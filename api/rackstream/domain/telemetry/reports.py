@@ -48,20 +48,7 @@ def quorum(reporters: int) -> int:
     return 2 * reporters // 3 + 1
 
 
-def report_digest(
-    domain: Eip712Domain,
-    reporter_set_id: int,
-    epoch: Epoch,
-    round_: int,
-    root: Digest,
-    figures: Iterable[int],
-) -> Digest:
-    """The EIP-712 digest of a report. `figures` are packed words, ascending by cluster. `domain`
-    comes from `oracle_domain`."""
-    return _report_message(domain, reporter_set_id, epoch, round_, root, figures).digest
-
-
-def _report_message(
+def report_message(
     domain: Eip712Domain,
     reporter_set_id: int,
     epoch: Epoch,
@@ -69,6 +56,8 @@ def _report_message(
     root: Digest,
     figures: Iterable[int],
 ) -> TypedMessage:
+    """Build the message that reporters sign. `figures` are packed words, ascending by cluster.
+    `domain` comes from `oracle_domain`."""
     figures_hash = keccak256(b"".join(word(packed) for packed in figures))
     values = (reporter_set_id, epoch, round_, root, figures_hash)
     return TypedMessage(domain, "Report", _REPORT_FIELDS, values)
@@ -140,7 +129,7 @@ class Report:
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
         """The message that a reporter signs. `domain` comes from `oracle_domain`."""
-        return _report_message(
+        return report_message(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
         )
 

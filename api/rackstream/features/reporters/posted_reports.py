@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import astuple
 from typing import Any
 
 from rackstream.chain.abi import contract_abi
@@ -11,9 +12,9 @@ from rackstream.chain.record.verification import past_transaction
 from rackstream.chain.views import PostedCall, ReportHeader
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import recover
-from rackstream.domain.telemetry.equivocation import SignedReport
+from rackstream.domain.telemetry.equivocation import SignedReport, split_signatures
 from rackstream.errors import NotFound, ReportNotFound
-from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch, Signature
+from rackstream.types import Address, ClusterId, Digest, Epoch
 
 
 async def root_of(platform: Platform, cluster_id: int, epoch: int) -> Digest:
@@ -56,18 +57,8 @@ def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | No
 
 def signed_reports(call: PostedCall) -> list[SignedReport]:
     """Split a posted report into one signed report for each of its signatures."""
-    header, signatures = call.header, call.signatures
-    return [
-        SignedReport(
-            header.reporter_set_id,
-            Epoch(header.epoch),
-            header.round,
-            Digest(header.root),
-            call.figures,
-            Signature(signatures[at : at + SIGNATURE_BYTES]),
-        )
-        for at in range(0, len(signatures), SIGNATURE_BYTES)
-    ]
+    set_id, epoch, round_, root = astuple(call.header)
+    return split_signatures(set_id, epoch, round_, root, call.figures, call.signatures)
 
 
 async def signers(platform: Platform, call: PostedCall) -> list[Address]:

@@ -17,7 +17,6 @@ from rackstream.oracle.queries.reports import (
     ClusterOverview,
     ClusterReportDetail,
     SampleProof,
-    hexes,
 )
 from rackstream.oracle.queries.time_series import Point
 from rackstream.oracle.samples.ingest import Accepted
@@ -163,8 +162,8 @@ def report(
             "bound_figures": str(detail.bound) if is_other else None,
             "sample_root": to_hex(part.report.sample_root) if part else None,
             "leaf": to_hex(part.report.leaf(counted.epoch)) if part else None,
-            "proof": None if detail.leaf_proof is None else hexes(detail.leaf_proof),
-            "batch_ids": None if detail.batch_ids is None else hexes(detail.batch_ids),
+            "proof": _hexes(detail.leaf_proof),
+            "batch_ids": _hexes(detail.batch_ids),
             "signatures": None
             if detail.signatures is None
             else [
@@ -184,7 +183,7 @@ def report(
                     "sample": sample_json(sample.sample),
                     "leaf": to_hex(sample_leaf(sample.sample)),
                     "root": to_hex(sample.root),
-                    "proof": hexes(sample.proof),
+                    "proof": _hexes(sample.proof),
                 }
                 for sample in samples
             ],
@@ -214,6 +213,10 @@ def _counted(entry: CountedEpoch | None) -> dict[str, object] | None:
         "state": _state(entry),
         **figures(ClusterFigures.unpack(entry.figures)),
     }
+
+
+def _hexes(digests: Sequence[bytes] | None) -> list[str] | None:
+    return None if digests is None else [to_hex(digest) for digest in digests]
 
 
 def _state(entry: CountedEpoch) -> str:

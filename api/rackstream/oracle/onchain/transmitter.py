@@ -24,13 +24,14 @@ from rackstream.chain.client import depth_of
 from rackstream.chain.views import ReportHeader
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.telemetry.figures import clusters_in
 from rackstream.errors import ChainError, Unavailable
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.onchain.finalizer import Finalizer
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
 from rackstream.store.agreements import AgreedReport, AgreementStore
 from rackstream.store.transactions import Outcome, TransactionStore
-from rackstream.types import MAX_REPORTERS, ClusterId
+from rackstream.types import MAX_REPORTERS
 
 _log = structlog.get_logger(__name__)
 
@@ -138,7 +139,7 @@ class Transmitter:
     async def _is_due(self, report: AgreedReport) -> bool:
         """Whether the chain expects the report now. Sending it otherwise would have no effect."""
         epochs = (await self.watch.refresh()).next_epochs
-        if all(epochs.get(ClusterId(word >> 160)) != report.epoch for word in report.figures):
+        if all(epochs.get(cluster) != report.epoch for cluster in clusters_in(report.figures)):
             return False
         # A report can be posted once. If it is on chain and one of its clusters still expects the
         # epoch, that cluster was not ready when it was posted, and needs another report.
@@ -148,7 +149,7 @@ class Transmitter:
         until = await self._oracle.reporter_set_until(report.reporter_set_id, block=block)
         if until <= self.clock.now():
             return True
-        clusters = [ClusterId(figures >> 160) for figures in report.figures]
+        clusters = clusters_in(report.figures)
         waiting = await asyncio.gather(
             *(self._oracle.next_epoch(cluster_id, block=block) for cluster_id in clusters)
         )

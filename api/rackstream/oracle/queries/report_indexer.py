@@ -28,7 +28,6 @@ from rackstream.chain.contracts import DecodedEvent
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.domain.telemetry.equivocation import SignedReport
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.errors import ChainError, InvalidInput, RackstreamError, Unavailable
@@ -42,7 +41,7 @@ from rackstream.oracle.samples.evidence import EvidenceOf
 from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.agreements import AgreementStore
 from rackstream.store.posted_reports import CountedEpoch, Position, PostedReport, ReportStore
-from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch, Signature
+from rackstream.types import Address, ClusterId, Digest, Epoch
 
 _log = structlog.get_logger(__name__)
 
@@ -164,7 +163,8 @@ class ReportIndexer:
         self._may_be_incomplete |= bool(posted)
         await self.store.advance(position, posted, epochs)
         for found in posted:
-            await self._record_signatures(found)
+            for signed in found.signed_reports():
+                await self.equivocation_detector.record(signed)
         for entry in epochs:
             self.metrics.counted.labels(str(entry.cluster_id)).set(entry.epoch)
         for report in reports:
@@ -192,22 +192,6 @@ class ReportIndexer:
             log.block_number,
             Digest(log.block_hash),
         )
-
-    async def _record_signatures(self, report: PostedReport) -> None:
-        if report.round is None or report.figures is None or report.signatures is None:
-            return
-        for at in range(0, len(report.signatures), SIGNATURE_BYTES):
-            signature = Signature(report.signatures[at : at + SIGNATURE_BYTES])
-            await self.equivocation_detector.record(
-                SignedReport(
-                    report.reporter_set_id,
-                    report.epoch,
-                    report.round,
-                    report.root,
-                    report.figures,
-                    signature,
-                )
-            )
 
     async def _epoch(
         self, event: DecodedEvent, reports: Sequence[DecodedEvent], indexed: Sequence[CountedEpoch]

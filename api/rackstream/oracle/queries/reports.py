@@ -8,11 +8,9 @@ from dataclasses import dataclass
 
 from rackstream.chain.views import Cluster, ClusterSpec, MeterReading
 from rackstream.clock import Clock
-from rackstream.domain.signing.codec import gpu_id_of, parse_hex, to_hex
+from rackstream.domain.signing.codec import gpu_id_of, parse_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
-from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
-from rackstream.domain.telemetry.reports import report_digest
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.sequences import Progress
 from rackstream.errors import NotFound, ReportNotFound
@@ -24,7 +22,7 @@ from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.agreements import AgreementStore
 from rackstream.store.posted_reports import CountedEpoch, PostedReport, ReportStore
 from rackstream.store.samples.batches import BatchStore
-from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch, GpuId, Signature
+from rackstream.types import Address, ClusterId, Digest, Epoch, GpuId, Signature
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,11 +143,14 @@ class ReportQueries:
         else:
             signed = posted.figures or ()
             bound = next((word for word in signed if word >> 160 == cluster_id), None)
+        signatures = [
+            (it.signer(self.report_domain), it.signature) for it in posted.signed_reports()
+        ]
         return ClusterReportDetail(
             counted,
             posted,
             bound,
-            self._signers(posted),
+            signatures or None,
             part,
             None if proposal is None or part is None else proposal.report.proof(cluster_id),
             None if part is None else await self.evidence(epoch).batch_ids(epoch, part),
@@ -227,29 +228,7 @@ class ReportQueries:
             return None
         return restore(posted.reporter_set_id, posted.epoch, posted.round or 0, content)
 
-    def _signers(self, posted: PostedReport) -> list[tuple[Address, Signature]] | None:
-        """Recover who signed a posted report; None if another contract posted it."""
-        if posted.signatures is None or posted.figures is None or posted.round is None:
-            return None
-        digest = report_digest(
-            self.report_domain,
-            posted.reporter_set_id,
-            posted.epoch,
-            posted.round,
-            posted.root,
-            posted.figures,
-        )
-        signatures = [
-            Signature(posted.signatures[at : at + SIGNATURE_BYTES])
-            for at in range(0, len(posted.signatures), SIGNATURE_BYTES)
-        ]
-        return [(recover(digest, signature), signature) for signature in signatures]
-
 
 def _part(proposal: Proposal, cluster_id: ClusterId) -> ClusterProposal | None:
     """Find a cluster's part of a proposal; None if the cluster has no leaf in the Merkle tree."""
     return next((part for part in proposal.clusters if part.cluster_id == cluster_id), None)
-
-
-def hexes(digests: Sequence[Digest]) -> list[str]:
-    return [to_hex(digest) for digest in digests]

@@ -41,6 +41,7 @@ from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint,
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.telemetry.figures import clusters_in
 from rackstream.domain.telemetry.reports import Report, quorum
 from rackstream.domain.telemetry.rounds import proposer_of, round_at
 from rackstream.domain.telemetry.rules import RuleSchedule
@@ -190,12 +191,10 @@ class Proposer:
 
         This includes reports of the previous reporter set, which the chain accepts for an hour.
         """
-        for report in await self.store.unsettled():
-            if report.epoch == epoch:
-                sent = {ClusterId(figures >> 160) for figures in report.figures}
-                if sent & clusters:
-                    return True
-        return False
+        return any(
+            report.epoch == epoch and not clusters.isdisjoint(clusters_in(report.figures))
+            for report in await self.store.unsettled()
+        )
 
     async def _propose(
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
