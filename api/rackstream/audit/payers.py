@@ -20,9 +20,6 @@ from rackstream.chain.contracts import DecodedEvent, InferencePayments, X402Sett
 from rackstream.chain.event_reader import EventReader, LogPosition
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Receipt
-from rackstream.domain.payments.voucher_batches import breakdown_of, unpack_vouchers
-from rackstream.domain.payments.vouchers import payments_domain
-from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402_batches import ExactBatch
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import address_word, word
@@ -42,7 +39,6 @@ class PayersReader(EventReader):
         self._settler = platform.get(X402Settler)
         self._stablecoin = platform.stablecoin
         self._start = platform.block_of("X402Settler")
-        self._voucher_domain = payments_domain(platform.chain_id, payments.address)
         self._sweeps: AsyncIterator[DecodedEvent] | None = None
         self._oldest_sweep: dict[Address, LogPosition] = {}
         self._sweep_before: dict[LogPosition, LogPosition] = {}
@@ -84,23 +80,8 @@ class PayersReader(EventReader):
         if not collections:
             # The account called `pay` with its own dollars.
             return {gateway: allocated.fields["amountUsd6"]}
-        calldata = await self._client.calldata(allocated.log.tx_hash, self._payments.address)
-        arguments = calldata and self._payments.abi.functions["collect"].decode_arguments(calldata)
-        if not arguments:
-            return {}
-        vouchers, works, _ = arguments
-        collected = breakdown_of(
-            unpack_vouchers(vouchers, self._voucher_domain, gateway),
-            [Work(*work) for work in works],
-            collections[-1].fields["entries"],
-            {
-                (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
-                for event in before
-                if event.name == "VoucherShort"
-            },
-        )
         paid: Counter[Address] = Counter()
-        for part in collected:
+        for part in await self._payments.collected_parts(collections[-1], before) or ():
             if part.work.cluster_id == self._cluster_id:
                 paid[part.payer] += part.collected_usd6
         return paid

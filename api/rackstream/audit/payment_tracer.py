@@ -33,8 +33,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Receipt
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.payments.receipts import Receipt as PaidFor
-from rackstream.domain.payments.voucher_batches import CollectedPart, breakdown_of, unpack_vouchers
-from rackstream.domain.payments.vouchers import payments_domain
+from rackstream.domain.payments.voucher_batches import CollectedPart
 from rackstream.domain.payments.work import NO_MODEL, Work, model_id_of
 from rackstream.domain.revenue.payment_trace import Event, Part, PaymentTrace, Place, ProvenReceipt
 from rackstream.domain.revenue.stream_attribution import NOBODY, StreamAttribution
@@ -62,9 +61,7 @@ class PaymentTracer(TraceReader):
         self._models = platform.get(ModelRegistry)
         self._registry = platform.registry
         self._block_of = platform.block_of
-        chain_id = platform.chain_id
-        self.receipt_domain = gateway_domain(chain_id, self._payments.address)
-        self._voucher_domain = payments_domain(chain_id, self._payments.address)
+        self.receipt_domain = gateway_domain(platform.chain_id, self._payments.address)
         self._exact = X402PaymentTracer(platform, self._payments, self.receipt_domain)
 
     async def trace(self, proven: ProvenReceipt) -> PaymentTrace:
@@ -147,23 +144,15 @@ class PaymentTracer(TraceReader):
     async def _collected_parts(
         self, event: DecodedEvent, tx_receipt: Receipt
     ) -> list[CollectedPart]:
-        calldata = await self._client.calldata(event.log.tx_hash, self._payments.address)
-        arguments = calldata and self._payments.abi.functions["collect"].decode_arguments(calldata)
-        if not arguments:
+        events = self._payments.decode_logs(tx_receipt.logs)
+        parts = await self._payments.collected_parts(event, events)
+        if parts is None:
             raise NotFound(
                 f"transaction {to_hex(event.log.tx_hash)} does not call `collect` directly, so its"
                 " vouchers are unknown",
                 value=to_hex(event.log.tx_hash),
             )
-        vouchers, works, _ = arguments
-        short = {
-            (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
-            for event in self._payments.decode_logs(tx_receipt.logs)
-            if event.name == "VoucherShort"
-        }
-        unpacked = unpack_vouchers(vouchers, self._voucher_domain, event.fields["gateway"])
-        named = [Work(ClusterId(cluster_id), Digest(model_id)) for cluster_id, model_id in works]
-        return breakdown_of(unpacked, named, event.fields["entries"], short)
+        return parts
 
     async def _work(self, receipt: PaidFor, works: Iterable[Work]) -> Work:
         """Pick the work with the receipt's cluster and model, or else the cluster alone."""

@@ -24,10 +24,7 @@ from rackstream.chain.views import Block
 from rackstream.domain.payments.published_batches import receipts_root
 from rackstream.domain.payments.voucher_batches import (
     CollectedEntry,
-    PackedVoucher,
-    unpack_vouchers,
 )
-from rackstream.domain.payments.vouchers import payments_domain
 from rackstream.domain.payments.x402_batches import ExactBatch
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Incoherent, InvalidInput, NotFound, UndecodableAnswer
@@ -78,7 +75,6 @@ class ReceiptCheck:
         self._payments = platform.get(InferencePayments)
         self._settler = platform.get(X402Settler)
         self._start = platform.block_of("InferencePayments")
-        self._vouchers = payments_domain(platform.chain_id, self._payments.address)
         self._collected = Counter[KeyChannel]()
         self._signed: dict[KeyChannel, dict[Address, int]] = {}
         """The highest voucher of each key."""
@@ -146,8 +142,9 @@ class ReceiptCheck:
             return Finding(Section.RECEIPTS, subject, collection.place, lines)
         for channel, amount in _paid_by(collection).items():
             self._collected[channel] += amount
+        assert collection.place.tx_hash is not None
         try:
-            vouchers = await self._vouchers_of(collection)
+            call = await self._payments.collect_call(collection.place.tx_hash, collection.gateway)
         except (InvalidInput, UndecodableAnswer) as error:
             return Finding(
                 Section.RECEIPTS,
@@ -156,7 +153,7 @@ class ReceiptCheck:
                 reason=f"the transaction's vouchers cannot be read: {error.message}",
                 remedy="compare the collected amounts with the payers' vouchers",
             )
-        if vouchers is None:
+        if call is None:
             return Finding(
                 Section.RECEIPTS,
                 subject,
@@ -164,6 +161,7 @@ class ReceiptCheck:
                 reason="another contract collected them, so the transaction does not show vouchers",
                 remedy="trace the transaction with a node that supports it",
             )
+        vouchers, _ = call
         for voucher in vouchers:
             if voucher.key is not None:
                 channel = KeyChannel.of(voucher.payer, voucher.key, collection.gateway)
@@ -176,18 +174,6 @@ class ReceiptCheck:
         )
         lines.append(Line("beyond the signed vouchers", 0, excess))
         return Finding(Section.RECEIPTS, subject, collection.place, lines)
-
-    async def _vouchers_of(self, collection: _Collection) -> Sequence[PackedVoucher] | None:
-        """The vouchers in the transaction; None if it called another contract.
-
-        Raises InvalidInput or UndecodableAnswer.
-        """
-        assert collection.place.tx_hash is not None
-        calldata = await self._client.calldata(collection.place.tx_hash, self._payments.address)
-        arguments = calldata and self._payments.abi.functions["collect"].decode_arguments(calldata)
-        if not arguments:
-            return None
-        return unpack_vouchers(arguments[0], self._vouchers, collection.gateway)
 
     async def _receipts(self, collection: _Collection) -> AsyncIterator[Finding]:
         """Compare the root with the published leaves, and the amounts with the known receipts."""

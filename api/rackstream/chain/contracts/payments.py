@@ -11,7 +11,13 @@ from rackstream.chain.views import (
     PayerAccount,
 )
 from rackstream.domain.payments.refunds import VALID_BEFORE, RefundAuthorization
-from rackstream.domain.payments.vouchers import Lock
+from rackstream.domain.payments.voucher_batches import (
+    CollectedPart,
+    PackedVoucher,
+    breakdown_of,
+    unpack_vouchers,
+)
+from rackstream.domain.payments.vouchers import Lock, payments_domain
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import to_address
 from rackstream.types import Address, ClusterId, Digest
@@ -82,6 +88,32 @@ class InferencePayments(Contract):
         return self.encode(
             "lock", lock.payer, lock.key, lock.cover_usd6, lock.until, lock.signature
         )
+
+    async def collect_call(
+        self, tx_hash: bytes, gateway: Address
+    ) -> tuple[Sequence[PackedVoucher], list[Work]] | None:
+        """Decode the vouchers and works of a `collect` transaction; None if it called something
+        else. Raises InvalidInput or UndecodableAnswer."""
+        calldata = await self.client.calldata(tx_hash, self.address)
+        arguments = calldata and self.abi.functions["collect"].decode_arguments(calldata)
+        if not arguments:
+            return None
+        vouchers, works, _ = arguments
+        domain = payments_domain(self.client.chain_id, self.address)
+        return unpack_vouchers(vouchers, domain, gateway), [Work(*work) for work in works]
+
+    async def collected_parts(
+        self, collected: DecodedEvent, events: Iterable[DecodedEvent]
+    ) -> list[CollectedPart] | None:
+        """Split a VouchersCollected event by voucher and work. `events` are its transaction's.
+        Returns None and raises like `collect_call`."""
+        call = await self.collect_call(collected.log.tx_hash, collected.fields["gateway"])
+        short = {
+            (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
+            for event in events
+            if event.name == "VoucherShort"
+        }
+        return None if call is None else breakdown_of(*call, collected.fields["entries"], short)
 
     def payers_in(self, events: Iterable[DecodedEvent]) -> set[Address]:
         """The payers whose balance or channels these events changed."""
