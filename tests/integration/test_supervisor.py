@@ -124,7 +124,6 @@ def test_supervisor__a_program_dies__started_again_and_counted(tmp_path):
         until(lambda: supervisor.restarts.get("worker") == 1)
         second = worker.pid
         assert second not in (None, first)
-        assert supervisor.pids() == {"worker": second}
         supervisor.check()
     assert said == ["worker died; restarting it", "worker is running again"]
     assert not psutil.pid_exists(second or 0)

@@ -1,6 +1,7 @@
 """The income feature for tests that hold a `Record`."""
 
-from rackstream.cli.cluster_revenue import HOURS_SHOWN, audit_hours
+from rackstream.audit.revenue_auditor import RevenueAuditor
+from rackstream.cli.cluster_revenue import HOURS_SHOWN
 from rackstream.features.income.plans.waterfall import plan_distribution, plan_payment
 
 
@@ -10,4 +11,4 @@ def pay_and_distribute(record, cluster_id, usd6, customer):
 
 
 def read_hours(record, cluster_id, count=HOURS_SHOWN):
-    return record.read(lambda platform: audit_hours(platform, cluster_id, count))
+    return record.read(lambda platform: RevenueAuditor(platform, cluster_id).hours(count))

@@ -7,9 +7,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from rackstream.agent.sources.live import Meter
+from rackstream.clock import SystemClock
 from rackstream.config_files import read_json
 from rackstream.domain.attestation.promise import check_chips
 from rackstream.domain.signing.codec import parse_address, to_hex
+from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, SourceUnavailable
 from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
@@ -76,7 +78,8 @@ def write(arguments: Namespace, uuids: list[str]) -> str:
     """
     path: Path = arguments.file
     agent = parse_address(arguments.agent, "--agent")
-    since_ms = _this_hour_ms() if arguments.since is None else arguments.since
+    this_hour_ms = SystemClock().now_ms() // EPOCH_MS * EPOCH_MS
+    since_ms = this_hour_ms if arguments.since is None else arguments.since
     gpus = [
         GpuRecord(uuid, agent, since_ms, STILL_IN_SERVICE_MS, arguments.sample_interval_ms)
         for uuid in uuids
@@ -111,8 +114,3 @@ def _time_ms(text: str) -> int:
     except ValueError:
         raise ArgumentTypeError(f"{text!r} is not a time such as 2027-01-31T12:00") from None
     return int((time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() * 1_000)
-
-
-def _this_hour_ms() -> int:
-    now = datetime.now(UTC)
-    return int(now.replace(minute=0, second=0, microsecond=0).timestamp()) * 1_000

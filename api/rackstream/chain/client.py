@@ -21,7 +21,7 @@ from rackstream.chain.block_time import CONFIRMED, MAX_LAG
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.event_cache import EventCache
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
-from rackstream.chain.node import LOGS_METHOD, Node, Result, integer
+from rackstream.chain.node import LOGS_METHOD, Node, Result, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, Receipt
@@ -150,7 +150,7 @@ class ChainClient(Providers):
 
     async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
         """The code at an address; empty if it is not a contract."""
-        return await self._read_state(at, "eth_getCode", address, _bytes)
+        return await self._read_state(at, "eth_getCode", address, hex_bytes)
 
     async def balance_of(self, address: Address) -> int:
         """An account's balance of the chain's native currency, in wei."""
@@ -183,12 +183,12 @@ class ChainClient(Providers):
         `gas` is for contracts of strangers: it limits their work and the length of the result.
         """
         return await self._read_state(
-            block, "eth_call", _call_fields(to, data, sender, gas), _bytes
+            block, "eth_call", _call_fields(to, data, sender, gas), hex_bytes
         )
 
     async def execute(self, code: bytes, *, block: int | str = "latest") -> bytes:
         """Run EVM code with `eth_call`, like a contract creation, and return its output."""
-        return await self._read_state(block, "eth_call", {"data": to_hex(code)}, _bytes)
+        return await self._read_state(block, "eth_call", {"data": to_hex(code)}, hex_bytes)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
         """The gas that a transaction would use now. Raises ContractReverted if it would revert."""
@@ -296,7 +296,7 @@ class ChainClient(Providers):
         balance for gas) and it is not pending either. It may have been mined before: see `receipt`.
         """
         try:
-            return await self._read("eth_sendRawTransaction", [to_hex(raw)], _bytes)
+            return await self._read("eth_sendRawTransaction", [to_hex(raw)], hex_bytes)
         except NodeRefused as refusal:
             tx_hash = keccak256(raw)
             is_known = refusal_of(refusal.reason) is Refusal.ALREADY_KNOWN
@@ -427,27 +427,19 @@ def _call_fields(
     return fields
 
 
-def _bytes(data: str) -> bytes:
-    return bytes.fromhex(data.removeprefix("0x"))
-
-
-def _address(text: str) -> Address:
-    return parse_address(text, "address")
-
-
 def _receipt(answer: Any) -> Receipt | None:
     # A preconfirmation (Flashblocks) has no block hash yet, or one of zeros.
-    if answer is None or not any(_bytes(answer["blockHash"] or "0x")):
+    if answer is None or not any(hex_bytes(answer["blockHash"] or "0x")):
         return None
     created = answer.get("contractAddress")
     return Receipt(
-        _bytes(answer["transactionHash"]),
+        hex_bytes(answer["transactionHash"]),
         integer(answer["blockNumber"]),
-        _bytes(answer["blockHash"]),
+        hex_bytes(answer["blockHash"]),
         integer(answer["status"]) == 1,
         integer(answer["gasUsed"]),
         integer(answer["effectiveGasPrice"]),
-        _address(created) if created else None,
+        parse_address(created, "address") if created else None,
         tuple(decode_log(entry) for entry in answer["logs"]),
         integer(answer.get("l1Fee") or "0x0"),
     )
@@ -457,7 +449,7 @@ def _calldata(answer: Any, to: Address) -> bytes | None:
     # A transaction that creates a contract has no `to`.
     if answer is None or (answer.get("to") or "").lower() != to.lower():
         return None
-    return _bytes(answer["input"])
+    return hex_bytes(answer["input"])
 
 
 def _unchanged(answer: Any) -> Any:

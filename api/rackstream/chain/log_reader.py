@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.chain.deployments import ContractRecord
-from rackstream.chain.node import LOGS_METHOD, Node, integer, is_behind
+from rackstream.chain.node import LOGS_METHOD, Node, hex_bytes, integer, is_behind
 from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.errors import BlockMissing, ChainTimeout, EventsUnavailable, NodeRefused
@@ -200,11 +200,11 @@ def decode_log(entry: dict[str, Any]) -> Log:
     """Decode a log entry from `eth_getLogs` or from a receipt."""
     return Log(
         parse_address(entry["address"], "address"),
-        tuple(_bytes(topic) for topic in entry["topics"]),
-        _bytes(entry["data"]),
+        tuple(hex_bytes(topic) for topic in entry["topics"]),
+        hex_bytes(entry["data"]),
         integer(entry["blockNumber"]),
-        _bytes(entry["blockHash"]),
-        _bytes(entry["transactionHash"]),
+        hex_bytes(entry["blockHash"]),
+        hex_bytes(entry["transactionHash"]),
         integer(entry["logIndex"]),
         bool(entry.get("removed", False)),
         # Some nodes have the field, but do not fill it in.
@@ -214,10 +214,6 @@ def decode_log(entry: dict[str, Any]) -> Log:
 
 def decode_logs(answer: Any) -> list[Log]:
     return [decode_log(entry) for entry in answer]
-
-
-def _bytes(data: str) -> bytes:
-    return bytes.fromhex(data.removeprefix("0x"))
 
 
 def _topic(topic: bytes | Sequence[bytes] | None) -> str | list[str] | None:

@@ -275,6 +275,11 @@ def integer(quantity: str) -> int:
     return int(quantity, 16)
 
 
+def hex_bytes(data: str) -> bytes:
+    """Decode JSON-RPC data (hex)."""
+    return bytes.fromhex(data.removeprefix("0x"))
+
+
 def _answer(method: str, response: Any) -> Any:
     """The result of a response.
 

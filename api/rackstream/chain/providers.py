@@ -21,7 +21,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from rackstream.chain.block_time import MAX_LAG, MIN_SAMPLE_BLOCKS, SAMPLE_BLOCKS, BlockTime, Span
-from rackstream.chain.node import Node, Result, integer, is_behind
+from rackstream.chain.node import Node, Result, hex_bytes, integer, is_behind
 from rackstream.chain.views import Block
 from rackstream.clock import SystemClock
 from rackstream.errors import (
@@ -332,7 +332,7 @@ def decode_block(answer: Any) -> Block | None:
     return Block(
         integer(answer["number"]),
         integer(answer["timestamp"]),
-        bytes.fromhex(answer["hash"].removeprefix("0x")),
-        bytes.fromhex(answer["parentHash"].removeprefix("0x")),
+        hex_bytes(answer["hash"]),
+        hex_bytes(answer["parentHash"]),
         integer(answer.get("baseFeePerGas", "0x0")),
     )

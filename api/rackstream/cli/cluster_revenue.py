@@ -10,8 +10,6 @@ from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.options import cluster_argument
 
 if TYPE_CHECKING:
-    from rackstream.chain.platform import Platform
-    from rackstream.domain.revenue.revenue_audit import AuditedHour
     from rackstream.kit.cli.run import Run
 
 HOURS_SHOWN: Final = 24
@@ -35,22 +33,11 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
     from rackstream.features.income.tables import quality_table
     from rackstream.types import ClusterId
 
-    audited = await audit_hours(run.platform, cluster_id, hours)
-    run.show([hour.to_json() for hour in audited], quality_table(cluster_id, audited))
     auditor = RevenueAuditor(run.platform, ClusterId(cluster_id))
+    audited = await auditor.hours(hours)
+    run.show([hour.to_json() for hour in audited], quality_table(cluster_id, audited))
     for doubt in await auditor.doubts(hours):
         click.echo(f"Warning: {doubt}.", err=True)
-
-
-async def audit_hours(
-    platform: Platform, cluster_id: int, count: int = HOURS_SHOWN
-) -> list[AuditedHour]:
-    """Audit a cluster's revenue for the last `count` hours, starting with the current one."""
-    from rackstream.audit.revenue_auditor import RevenueAuditor
-    from rackstream.types import ClusterId
-
-    auditor = RevenueAuditor(platform, ClusterId(cluster_id))
-    return await auditor.hours(count)
 
 
 @cluster.reads("inference")

@@ -64,7 +64,7 @@ def parse_quantity(value: object, field: str) -> int:
     return parse_amount(value, field)
 
 
-def both_readings(text: str, decimal_mark: str = ".") -> str:
+def both_readings(text: str) -> str:
     """Show both meanings of a number with one comma or point: "1 or 1000" for 1,000.
 
     The decimal meaning is written so that it cannot be misread: 1,234 gives "1.2340 or 1234".
@@ -73,7 +73,7 @@ def both_readings(text: str, decimal_mark: str = ".") -> str:
     decimal = f"{Decimal(f'{whole}.{part}'):f}".rstrip("0").removesuffix(".")
     if _LIKE_THOUSANDS.fullmatch(decimal):
         decimal += "0"
-    return f"{decimal.replace('.', decimal_mark)} or {Decimal(whole + part):f}"
+    return f"{decimal} or {Decimal(whole + part):f}"
 
 
 def _correction(text: str) -> str:

@@ -71,10 +71,6 @@ class Service(Protocol):
     def stop(self) -> None:
         """Stop the service and wait until it exits. Do nothing if it is not running."""
 
-    @property
-    def pid(self) -> int | None:
-        """The process id; None if the process is not running."""
-
 
 def free_ports(count: int) -> list[int]:
     """Return `count` free ports outside the range that outgoing connections use.
@@ -104,9 +100,9 @@ def require_free(what: str, port: int, remedy: str, host: str = "127.0.0.1") -> 
         raise PortTaken(what, port, remedy)
 
 
-def is_listening(port: int, host: str = "127.0.0.1") -> bool:
+def is_listening(port: int) -> bool:
     try:
-        with socket.create_connection((host, port), timeout=1):
+        with socket.create_connection(("127.0.0.1", port), timeout=1):
             return True
     except OSError:
         return False
@@ -230,10 +226,10 @@ class Program:
     def pid(self) -> int | None:
         return self._process.pid if self._process is not None and self.is_alive() else None
 
-    def log_tail(self, lines: int = 15) -> str:
+    def log_tail(self) -> str:
         """Return the last lines of the process's log, followed by the log's path."""
         text = self.log.read_text(errors="replace") if self.log.exists() else ""
-        tail = "\n".join(f"  {line}" for line in text.splitlines()[-lines:])
+        tail = "\n".join(f"  {line}" for line in text.splitlines()[-15:])
         return f"{tail}\n  (complete log: {self.log})"
 
 
@@ -293,11 +289,6 @@ class Supervisor:
         """Raise the failure of a service that could not be kept running."""
         if self.failure is not None:
             raise self.failure
-
-    def pids(self) -> dict[str, int]:
-        """The process ids of running services by name."""
-        with self._lock:
-            return {child.name: child.pid for child in self._services if child.pid is not None}
 
     def _watch(self) -> None:
         while not self._closing.wait(WATCH_SECONDS):

@@ -19,6 +19,7 @@ import httpx
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.eip712 import oracle_domain
@@ -123,7 +124,8 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
 
 
 async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
-    oracle, registry = _contracts(setup, client)
+    platform = Platform(client, setup.deployment)
+    oracle, registry = platform.oracle, platform.registry
     async for finding in chain.deployed(client, setup.deployment):
         yield finding
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
@@ -172,17 +174,9 @@ async def _dispute_window(oracle: MetricsOracle) -> Finding:
     )
 
 
-def _contracts(setup: Setup, client: ChainClient) -> tuple[MetricsOracle, ClusterRegistry]:
-    deployment = setup.deployment
-    return (
-        MetricsOracle(client, deployment.address_of("MetricsOracle")),
-        ClusterRegistry(client, deployment.address_of("ClusterRegistry")),
-    )
-
-
 async def _reporters(setup: Setup, client: ChainClient) -> tuple[Address, ...]:
     try:
-        return await _contracts(setup, client)[0].reporters()
+        return await Platform(client, setup.deployment).oracle.reporters()
     except RackstreamError:
         # The check `reporter` reports this failure.
         return ()
@@ -219,7 +213,8 @@ async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Fin
 
 async def _agents(setup: Setup, client: ChainClient, database: Database) -> AsyncIterator[Finding]:
     """Find agents of measured clusters that send no samples, including those that never did."""
-    oracle, registry = _contracts(setup, client)
+    platform = Platform(client, setup.deployment)
+    oracle, registry = platform.oracle, platform.registry
     now = await chain.now(setup.settings, client)
     batches, gpu_sets = BatchStore(database), GpuSetStore(database)
     for number in range(1, await registry.cluster_count() + 1):
@@ -320,7 +315,7 @@ async def _manifests(
         running.append(
             Peer(setup.account, f"http://{setup.settings.host}:{setup.settings.port}", http)
         )
-    registry = _contracts(setup, client)[1]
+    registry = Platform(client, setup.deployment).registry
     epoch = epoch_at(await chain.now(setup.settings, client))
     missing, are_answering = [], False
     for number in range(1, await registry.cluster_count() + 1):

@@ -13,7 +13,6 @@ import structlog
 from rackstream.archive.files import Archive
 from rackstream.audit.chips.history import ChipHistory
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.node import Node
 from rackstream.chain.platform import Platform
@@ -120,11 +119,8 @@ class Reporter:
         self._client = ChainClient.for_deployment(
             deployment, *settings.rpc_urls, on_switch=self._switched, is_following=True
         )
-        self._watch = watch = ChainWatch(
-            self._client,
-            MetricsOracle(self._client, oracle_at),
-            ClusterRegistry(self._client, deployment.address_of("ClusterRegistry")),
-        )
+        platform = Platform(self._client, deployment)
+        self._watch = watch = ChainWatch(platform)
         self._clock: Clock = NewestBlockClock(watch) if settings.uses_chain_clock else SystemClock()
         clock = self._clock
         self._database = database = Database(database_url)
@@ -151,7 +147,7 @@ class Reporter:
         self.epoch_batches = EpochBatches(clock=clock, manifests=self.manifests, store=batches)
         self.proofs = ProofStore(database)
         history = ChipHistory(
-            Platform(self._client, deployment),
+            platform,
             lambda cluster_id, root: known_roster(
                 self.manifests, self._current_peers(), cluster_id, root
             ),
@@ -317,7 +313,7 @@ class Reporter:
             reports=reports,
             report_domain=report_domain,
         )
-        leases = LeaseReader(Platform(self._client, deployment))
+        leases = LeaseReader(platform)
         self._archivist = Archivist(
             archive=archive,
             retention_days=settings.retention_days,

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from fastapi import APIRouter, FastAPI, Response
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
 from rackstream.clock import Clock, SystemClock
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.errors import NotStarted
@@ -42,11 +42,7 @@ class IngestWorker:
         self._client = client = ChainClient(
             *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin, is_following=True
         )
-        self._watch = watch = ChainWatch(
-            client,
-            MetricsOracle(client, self._oracle.address),
-            ClusterRegistry(client, deployment.address_of("ClusterRegistry")),
-        )
+        self._watch = watch = ChainWatch(Platform(client, deployment))
         clock: Clock = NewestBlockClock(watch) if settings.uses_chain_clock else SystemClock()
         self._database = Database(database_url)
         self._poll_seconds = settings.poll_seconds

@@ -220,7 +220,7 @@ async def test_stablecoin__streamed_income__is_in_the_shares_balance(client, mar
     coin = Stablecoin(client, Address(market.system.stablecoin.address))
     waterfall = Address(market.system.waterfall.address)
 
-    assert (await coin.symbol(), await coin.decimals()) == ("USDC", 6)
+    assert (await coin.symbol(), await coin.read("decimals")) == ("USDC", 6)
     assert await coin.balance_of(Address(customer.address)) == 0
     assert await coin.balance_of(parse_address(market.share.address, "share")) == 900 * USD
     assert await coin.allowance(Address(customer.address), waterfall) > 0

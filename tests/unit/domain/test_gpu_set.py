@@ -9,9 +9,10 @@ from eth_utils.crypto import keccak
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.domain.signing.codec import gpu_id_of, to_address
+from rackstream.domain.signing.codec import address_bytes, gpu_id_of, to_address
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.domain.telemetry.roster import Roster
 from rackstream.errors import (
     Duplicated,
     Incoherent,
@@ -156,10 +157,12 @@ def test_root__empty_set__is_zero():
 def test_agents__by_window__are_those_of_gpus_in_service():
     later = GpuRecord("GPU-2", OTHER_AGENT, 5_000, STILL_IN_SERVICE_MS, 57_000)
     gpus = GpuSet(ClusterId(1), [RECORD, later])
-    assert gpus.agents(0, 1_000) == frozenset()
-    assert gpus.agents(0, 1_001) == {AGENT}
-    assert gpus.agents(4_999, 5_001) == {AGENT, OTHER_AGENT}
-    assert gpus.agents(5_000, 9_000) == {OTHER_AGENT}
+    roster = Roster.of(gpus)
+    agent, other = address_bytes(AGENT), address_bytes(OTHER_AGENT)
+    assert roster.agents(0, 1_000) == frozenset()
+    assert roster.agents(0, 1_001) == {agent}
+    assert roster.agents(4_999, 5_001) == {agent, other}
+    assert roster.agents(5_000, 9_000) == {other}
     assert gpus.agent_gpus(OTHER_AGENT) == (later,)
     assert gpus.get(gpu_id_of("GPU-2")) == later
     assert gpus.get(gpu_id_of("GPU-3")) is None

@@ -13,7 +13,7 @@ from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.blocks import BatchColumns
 from rackstream.domain.telemetry.epochs import epoch_window_ms
-from rackstream.domain.telemetry.figures import measure
+from rackstream.domain.telemetry.figures import measure, total
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.packed_batches import pack_batch, unpack_batches
 from rackstream.domain.telemetry.roster import Roster
@@ -32,7 +32,7 @@ from rackstream.domain.telemetry.samples import (
     sample_leaf,
 )
 from rackstream.domain.telemetry.shard_close import close_shard
-from rackstream.domain.telemetry.shards import Selection, StoredBatches, split_roots, total
+from rackstream.domain.telemetry.shards import Selection, StoredBatches, split_roots
 from rackstream.errors import NotFound
 from rackstream.types import UINT64_MAX, ZERO_DIGEST, EnergySource
 from tests.support.search import searched

@@ -9,7 +9,8 @@ from ape import chain
 
 from rackstream.chain import batches
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
+from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.chain.platform import Platform
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.isolation import restored_chain
@@ -19,9 +20,11 @@ from tests.support.scenario import SHARE
 @pytest.fixture
 async def watch(oracle, registry):
     client = ChainClient(chain.provider.http_uri, chain_id=LOCAL_CHAIN_ID)
-    yield ChainWatch(
-        client, MetricsOracle(client, oracle.address), ClusterRegistry(client, registry.address)
-    )
+    records = {
+        name: ContractRecord(contract.address, 0, "", {}, "", "")
+        for name, contract in {"MetricsOracle": oracle, "ClusterRegistry": registry}.items()
+    }
+    yield ChainWatch(Platform(client, Deployment(LOCAL_CHAIN_ID, contracts=records)))
     await client.close()
 
 

@@ -26,6 +26,7 @@ from rackstream.domain.payments.model_statement import (
 )
 from rackstream.domain.payments.prices import Quote, SignedQuote
 from rackstream.domain.payments.reported_weights import ReportedWeights
+from rackstream.domain.signing.codec import parse_object
 from rackstream.errors import (
     BadSignature,
     ContractReverted,
@@ -144,8 +145,7 @@ def _stated_models(answer: object) -> list[tuple[str, list[_ListedServer]]]:
 
 
 def _server(entry: object) -> _ListedServer:
-    if not isinstance(entry, dict):
-        raise Malformed("clusters", entry, "an object")
+    entry = parse_object(entry, "clusters")
     weights = entry.get("reportedWeights")
     return _ListedServer(
         SignedQuote.from_json(entry.get("quote")).quote,

@@ -4,7 +4,7 @@ from. A pure function, so that it can run in other processes. For rules with sha
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
@@ -19,7 +19,7 @@ from rackstream.domain.telemetry.manifest_pages import parse_whole
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SampleSet, parse_batch
 from rackstream.errors import Incoherent, InvalidInput, RackstreamError, WrongAgent
-from rackstream.types import ClusterId, Digest, Epoch, GpuId
+from rackstream.types import ClusterId, Digest, Epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,18 +65,17 @@ def recompute(
     """Verify the batches, given as JSON with their ids, and compute the figures from them. Raises
     the errors of `registered_gpus`."""
     gpus = _cached_gpus(hour.cluster_id, hour.gpu_set_root, manifest)
-    start_ms, end_ms = epoch_window_ms(hour.epoch)
     samples: list[Sample] = []
     faults = []
     for batch_id, body in batches:
         try:
-            batch = _verified(batch_id, body, hour)
-            _check_agent(gpus, batch, start_ms, end_ms)
+            batch = _signed(batch_id, hour.domain, body)
+            _check(hour, gpus, batch)
         except RackstreamError as error:
             faults.append((batch_id, error.message))
         else:
             samples.extend(batch.samples)
-    counted = SampleSet(samples, start_ms, end_ms)
+    counted = SampleSet(samples, *epoch_window_ms(hour.epoch))
     measure_gpu = RULES[hour.rules_version].measure_gpu
     figures = epoch_figures(gpus, hour.epoch, counted.samples, hour.max_watts, measure_gpu)
     return RecomputedHour(figures, counted.root, len(counted.samples), faults)
@@ -120,26 +119,13 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
     return signed.batch
 
 
-def _verified(batch_id: Digest, body: bytes, hour: ClusterHour) -> SampleBatch:
-    """Like `_signed`, but the batch must also belong to the hour's cluster."""
-    batch = _signed(batch_id, hour.domain, body)
+def _check(hour: ClusterHour, gpus: GpuSet, batch: SampleBatch) -> None:
+    """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. Samples
+    before the epoch are exempt, because the GPU may have had a different agent then."""
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
-    return batch
-
-
-def _check_agent(gpus: GpuSet, batch: SampleBatch, start_ms: int, end_ms: int) -> None:
-    """Raise WrongAgent if the batch has a sample of another agent's GPU. Samples before the epoch
-    are exempt, because the GPU may have had a different agent then."""
-    for gpu in _gpus_in(batch, start_ms, end_ms):
-        record = gpus.get(gpu)
-        if record is not None and record.agent != batch.agent:
-            raise WrongAgent(to_hex(gpu), batch.agent, record.agent)
-
-
-def _gpus_in(batch: SampleBatch, start_ms: int, end_ms: int) -> Iterator[GpuId]:
-    previous = None
+    start_ms, end_ms = epoch_window_ms(hour.epoch)
     for sample in batch.samples:
-        if start_ms <= sample.at_ms < end_ms and sample.gpu != previous:
-            previous = sample.gpu
-            yield previous
+        record = gpus.get(sample.gpu)
+        if record is not None and record.agent != batch.agent and start_ms <= sample.at_ms < end_ms:
+            raise WrongAgent(to_hex(sample.gpu), batch.agent, record.agent)

@@ -24,7 +24,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from rackstream.archive.files import Archive, gpus_name, proposal_name
-from rackstream.domain.signing.codec import parse_digest, parse_json, parse_uint, to_hex
+from rackstream.domain.signing.codec import parse_digest, parse_json, parse_list, parse_uint, to_hex
 from rackstream.domain.telemetry.manifest_pages import parse_whole
 from rackstream.domain.telemetry.shards import parse_shard_roots
 from rackstream.errors import (
@@ -221,9 +221,7 @@ def _is_json(content: bytes) -> bool:
 
 
 def _hours(content: bytes) -> dict[ClusterId, ReportedHour]:
-    clusters = parse_json(content, "clusters")
-    if not isinstance(clusters, list):
-        raise Malformed("clusters", clusters, "a list")
+    clusters = parse_list(parse_json(content, "clusters"), "clusters")
     return dict(_hour(cluster) for cluster in clusters)
 
 

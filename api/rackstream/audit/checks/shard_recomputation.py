@@ -15,13 +15,12 @@ from rackstream.archive.files import Archive, shard_name
 from rackstream.domain.signing.codec import address_bytes, to_address, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.telemetry.epochs import epoch_window_ms
-from rackstream.domain.telemetry.figures import Measured
+from rackstream.domain.telemetry.figures import Measured, total
 from rackstream.domain.telemetry.packed_batches import batch_starts, unpack_batches
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.domain.telemetry.sample_tree import counted_samples, shard_roots
 from rackstream.domain.telemetry.samples import Sample, SignedBatch, checked_sample, parse_batch
-from rackstream.domain.telemetry.shards import total
 from rackstream.errors import InvalidInput, NotFound, RackstreamError, WrongAgent
 from rackstream.types import ZERO_DIGEST, ClusterId, Digest, Epoch, GpuId
 

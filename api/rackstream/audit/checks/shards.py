@@ -30,10 +30,9 @@ from rackstream.audit.checks.shard_recomputation import (
 )
 from rackstream.audit.chips.proof_check import ProofCheck
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.telemetry.figures import floor_figures
+from rackstream.domain.telemetry.figures import floor_figures, total
 from rackstream.domain.telemetry.roster import SHARDS, Roster
 from rackstream.domain.telemetry.sample_tree import cluster_root
-from rackstream.domain.telemetry.shards import total
 from rackstream.errors import NotFound
 from rackstream.types import ClusterId, Digest, Epoch
 

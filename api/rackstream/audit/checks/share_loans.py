@@ -17,7 +17,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.revenue.debt_replay import INTEREST_SCALE
+from rackstream.domain.revenue.debt_service import INTEREST_SCALE
 from rackstream.formatting import SECONDS_A_DAY, UNIT, utc
 from rackstream.types import Address, ClusterId
 

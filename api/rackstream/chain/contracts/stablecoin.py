@@ -31,9 +31,6 @@ class Stablecoin(Contract):
     async def symbol(self, *, block: At = "latest") -> str:
         return str(await self.read("symbol", block=block))
 
-    async def decimals(self, *, block: At = "latest") -> int:
-        return int(await self.read("decimals", block=block))
-
     async def balance_of(self, owner: Address, *, block: At = "latest") -> int:
         return int(await self.read("balanceOf", owner, block=block))
 

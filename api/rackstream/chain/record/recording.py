@@ -21,6 +21,7 @@ from rackstream.chain.deployments import (
     PendingRecord,
     share_key,
 )
+from rackstream.chain.node import hex_bytes
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import created_address, hash_of
 from rackstream.errors import ChainUnavailable, DeploymentError
@@ -68,7 +69,7 @@ async def recover(platform: Platform) -> list[str]:
             continue
         block = await _block_of(client, pending.deployer, nonce, pending.from_block, head)
         transaction = await _transaction_of(client, pending.deployer, nonce, block)
-        data = bytes.fromhex(transaction["input"].removeprefix("0x"))
+        data = hex_bytes(transaction["input"])
         if key := await add_created(platform, address, block, transaction["hash"], data):
             recovered.append(key)
     finish(platform)

@@ -14,6 +14,7 @@ from rackstream.chain.abi import encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import ReleasedContract
 from rackstream.chain.deployments import Argument, ContractRecord, Deployment
+from rackstream.chain.node import hex_bytes
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
@@ -190,7 +191,7 @@ async def _creation_findings(
     if transaction.get("to") or created_address(sender, nonce) != record.address:
         return [Finding(key, "transaction", record.tx_hash, f"one that created {record.address}")]
     arguments = encode_arguments(released.inputs, list(_values(record, released)))
-    sent = bytes.fromhex(transaction["input"].removeprefix("0x"))
+    sent = hex_bytes(transaction["input"])
     creation = sent[: len(sent) - len(arguments)]
     if sent[len(creation) :] != arguments:
         expected = "the constructor arguments in its creating transaction"

@@ -11,6 +11,7 @@ from rackstream.cli import cluster_revenue, income
 from rackstream.cli.legacy.spelling import old, same, yes_option
 from rackstream.features.income import commands
 from rackstream.kit.cli.options import Reference, SixDecimals, Wallet, cluster_option
+from rackstream.types import ClusterId
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -71,7 +72,9 @@ async def draw_reserve(
 async def quality(run: Run, cluster_id: int, hours: int, as_json: bool) -> None:
     """Show unbilled GPU time and income from related parties, by the hour."""
     if as_json:
-        audited = await cluster_revenue.audit_hours(run.platform, cluster_id, hours)
+        from rackstream.audit.revenue_auditor import RevenueAuditor
+
+        audited = await RevenueAuditor(run.platform, ClusterId(cluster_id)).hours(hours)
         click.echo(json.dumps([hour.to_json() for hour in audited], indent=2))
     else:
         await cluster_revenue.quality.call(run, cluster_id=cluster_id, hours=hours)

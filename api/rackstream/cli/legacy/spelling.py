@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from ape.cli import ConnectedProviderCommand
 
-from rackstream.kit.cli.needs import Check, Needs
+from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Action, PlainCommand, Verb
 from rackstream.kit.cli.options import Function
 
@@ -45,14 +45,12 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
         return ape_bridge.find_signer(alias)
 
 
-def old(
-    name: str, *, signer: str | None = None, check: Check = "code"
-) -> Callable[[Action], click.Command]:
+def old(name: str, *, signer: str | None = None) -> Callable[[Action], click.Command]:
     """Declare a legacy command with its own options. It calls current commands by `Verb.call`."""
 
     def declare(action: Action) -> click.Command:
         parameters = list(reversed(getattr(action, "__click_params__", [])))
-        return _command(name, action, parameters, Needs(signer, check=check), action.__doc__)
+        return _command(name, action, parameters, Needs(signer), action.__doc__)
 
     return declare
 

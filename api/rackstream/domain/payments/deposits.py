@@ -9,18 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.domain.payments.eip3009 import AUTHORIZATION_FIELDS
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, address_word, word
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.types import Address, Digest
-
-_FIELDS: Final = (
-    ("from", "address"),
-    ("to", "address"),
-    ("value", "uint256"),
-    ("validAfter", "uint256"),
-    ("validBefore", "uint256"),
-    ("nonce", "bytes32"),
-)
 
 _OFFSET: Final = 3 * 32
 
@@ -52,7 +44,7 @@ def receive_message(
 ) -> TypedMessage:
     """Build the EIP-3009 message that lets only the contract `payments` pull `owner`'s money."""
     values = owner, payments, amount_usd6, valid_after, valid_before, nonce
-    return TypedMessage(stablecoin, "ReceiveWithAuthorization", _FIELDS, values)
+    return TypedMessage(stablecoin, "ReceiveWithAuthorization", AUTHORIZATION_FIELDS, values)
 
 
 @dataclass(frozen=True, slots=True)

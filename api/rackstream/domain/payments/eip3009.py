@@ -43,7 +43,7 @@ MAX_SIGNATURE_BYTES: Final = 2_048
 _MAX_WRAPPED_BYTES: Final = 6_144
 """The maximum size of an ERC-6492 signature, which must fit into an HTTP header."""
 
-_FIELDS: Final = (
+AUTHORIZATION_FIELDS: Final = (
     ("from", "address"),
     ("to", "address"),
     ("value", "uint256"),
@@ -69,7 +69,7 @@ class Authorization:
         values = (
             self.payer, self.to, self.value, self.valid_after, self.valid_before, bytes(self.nonce),
         )  # fmt: skip
-        return TypedMessage(domain, "TransferWithAuthorization", _FIELDS, values)
+        return TypedMessage(domain, "TransferWithAuthorization", AUTHORIZATION_FIELDS, values)
 
     @property
     def entry(self) -> tuple[int, int]:

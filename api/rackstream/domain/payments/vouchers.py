@@ -14,12 +14,13 @@ from rackstream.domain.signing.codec import (
     address_bytes,
     parse_address,
     parse_hex,
+    parse_object,
     parse_uint,
     to_hex,
 )
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import BadSignature, Malformed, OutOfRange, Oversized
+from rackstream.errors import BadSignature, OutOfRange, Oversized
 from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 
 MAX_USD6: Final = 2**56 - 1
@@ -160,8 +161,7 @@ class Voucher:
             Malformed: A field is missing or has the wrong format.
             OutOfRange: The amount is more than a channel can hold.
         """
-        if not isinstance(payload, Mapping):
-            raise Malformed("payload", payload, "an object")
+        payload = parse_object(payload, "payload")
         return cls(
             parse_address(payload.get("payer"), "payer"),
             parse_address(payload.get("key"), "key"),
@@ -232,8 +232,7 @@ class Lock:
         fields = payload.get("lock") if isinstance(payload, Mapping) else None
         if fields is None:
             return None
-        if not isinstance(fields, Mapping):
-            raise Malformed("lock", fields, "an object")
+        fields = parse_object(fields, "lock")
         return cls(
             voucher.payer,
             voucher.key,

@@ -3,13 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
 
-from rackstream.domain.revenue.debt_service import YEAR_SECONDS
-from rackstream.types import BPS
-
-INTEREST_SCALE: Final = BPS * YEAR_SECONDS
-"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so that it is an integer each second."""
+from rackstream.domain.revenue.debt_service import INTEREST_SCALE
 
 
 @dataclass(slots=True)

@@ -18,7 +18,8 @@ PERIOD_SECONDS: Final = 30 * 86_400
 
 YEAR_SECONDS: Final = 365 * 86_400
 
-_INTEREST_SCALE: Final = BPS * YEAR_SECONDS
+INTEREST_SCALE: Final = BPS * YEAR_SECONDS
+"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so that it is an integer each second."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +93,7 @@ class DebtService:
             (self._scaled_principal(before) + self._scaled_principal(after)) * (after - before)
             for before, after in pairwise(seconds)
         )
-        scale = 2 * BPS * PERIOD_SECONDS * _INTEREST_SCALE
+        scale = 2 * BPS * PERIOD_SECONDS * INTEREST_SCALE
         return principal - (-self.lent_usd6 * self.rate_bps * doubled // scale)
 
     def _scaled_principal(self, second: int) -> int:
@@ -106,7 +107,7 @@ class DebtService:
 
 def interest_up(principal_usd6: int, rate_bps: int, seconds: int) -> int:
     """Compute simple interest on a constant principal, rounded up."""
-    return -(-principal_usd6 * rate_bps * seconds // _INTEREST_SCALE)
+    return -(-principal_usd6 * rate_bps * seconds // INTEREST_SCALE)
 
 
 def coverage_down(for_debt_usd6: int, due_usd6: int) -> int | None:

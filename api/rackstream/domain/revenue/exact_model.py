@@ -11,8 +11,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from rackstream.domain.revenue.debt_replay import INTEREST_SCALE
-from rackstream.domain.revenue.debt_service import DebtService, coverage_down, interest_up
+from rackstream.domain.revenue.debt_service import (
+    INTEREST_SCALE,
+    DebtService,
+    coverage_down,
+    interest_up,
+)
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.types import BPS
 

@@ -19,7 +19,7 @@ Definitions:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import groupby
 from operator import itemgetter
@@ -126,6 +126,11 @@ class Measured(NamedTuple):
     """Millijoules, not capped."""
 
 
+def total(sums: Iterable[Measured]) -> Measured:
+    """Add up the sums of adjacent windows, or of different GPUs."""
+    return Measured(*map(sum, zip(Measured(0, 0, 0, 0, 0), *sums, strict=True)))
+
+
 class ServiceWindow(Protocol):
     """A GPU's time in service and its sampling interval: a `GpuRecord` or a `RosterRow`."""
 
@@ -204,23 +209,8 @@ def measure(
     `samples` cover [start − LOOKBACK, end), ascending by (gpu, at) and without duplicates, as
     `canonical_samples` returns them. Samples of GPUs that are not in the set are ignored.
     """
-    contracted = available = busy = billable = energy = 0
-    by_gpu = _grouped(samples)
-    given, its_samples = next(by_gpu, (None, iter(())))
-    for gpu in gpus:
-        while given is not None and given < gpu.gpu_id:
-            given, its_samples = next(by_gpu, (None, iter(())))
-        sums = gpu_rule(gpu, its_samples if given == gpu.gpu_id else (), start_ms, end_ms)
-        contracted += sums.contracted_ms
-        available += sums.available_ms
-        busy += sums.busy_bps_ms
-        billable += sums.billable_bps_ms
-        energy += sums.energy_mj
-    return Measured(contracted, available, busy, billable, energy)
-
-
-def _grouped(samples: Iterable[Sample]) -> Iterator[tuple[bytes, Iterator[Sample]]]:
-    return iter(groupby(samples, key=itemgetter(0)))
+    by_gpu = {gpu_id: list(own) for gpu_id, own in groupby(samples, itemgetter(0))}
+    return total(gpu_rule(gpu, by_gpu.get(gpu.gpu_id, ()), start_ms, end_ms) for gpu in gpus)
 
 
 def epoch_figures(

@@ -194,10 +194,6 @@ class GpuSet:
             raise UnknownGpu(to_hex(gpu_id), self.cluster_id)
         return self._tree.proof(gpu.leaf)
 
-    def agents(self, start_ms: int, end_ms: int) -> frozenset[Address]:
-        """The agents of GPUs in service at any time in [start_ms, end_ms)."""
-        return frozenset(gpu.agent for gpu in self.gpus if gpu.in_service(start_ms, end_ms))
-
     def agent_gpus(self, agent: Address) -> tuple[GpuRecord, ...]:
         return tuple(self._by_agent.get(agent, ()))
 

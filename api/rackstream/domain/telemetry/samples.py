@@ -196,13 +196,9 @@ class SampleBatch:
         """The time of the latest sample; 0 without samples."""
         return max(map(itemgetter(1), self.samples), default=0)
 
-    @property
-    def leaves(self) -> tuple[Digest, ...]:
-        return tuple(sample_leaves(self.samples))
-
     @cached_property
     def samples_root(self) -> Digest:
-        return merkle_root(self.leaves)
+        return merkle_root(sample_leaves(self.samples))
 
     def digest(self, domain: Eip712Domain) -> Digest:
         """The digest that the agent signs, which is also the batch's id.

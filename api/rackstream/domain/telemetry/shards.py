@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -73,11 +73,6 @@ class ClosedShard:
     block_ids: Sequence[int]
     available_ms: bytes
     proof_ids: bytes = b""
-
-
-def total(sums: Iterable[Measured]) -> Measured:
-    """Add up the sums of adjacent windows, or of different GPUs."""
-    return Measured(*map(sum, zip(Measured(0, 0, 0, 0, 0), *sums, strict=True)))
 
 
 def split_roots(roots: bytes) -> list[Digest]:

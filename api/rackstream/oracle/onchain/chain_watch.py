@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from rackstream.chain.batches import read_together
-from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster
@@ -37,12 +36,10 @@ class ChainSnapshot:
 class ChainWatch:
     """Polls the chain and caches the newest `ChainSnapshot` for all parts of the reporter."""
 
-    def __init__(
-        self, client: ChainClient, oracle: MetricsOracle, registry: ClusterRegistry
-    ) -> None:
-        self.client = client
-        self.oracle = oracle
-        self.registry = registry
+    def __init__(self, platform: Platform) -> None:
+        self.client = platform.client
+        self.oracle = platform.oracle
+        self.registry = platform.registry
         self._snapshot: ChainSnapshot | None = None
         self.failure: RackstreamError | None = None
         """The error of the last refresh; None if it succeeded."""

@@ -16,6 +16,7 @@ If there is no report to send, finalize figures whose dispute window is over (`f
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import dataclass
 
 import structlog
@@ -75,10 +76,8 @@ class Transmitter:
                 _log.error("transmission rejected", reason=error.message)
                 pause = PAUSE_SECONDS
             await asyncio.sleep(pause)
-            try:
+            with suppress(TimeoutError):
                 await asyncio.wait_for(self._wake.wait(), timeout=max(poll_seconds, 1.0))
-            except TimeoutError:
-                continue
 
     async def run_once(self) -> None:
         """Take one step to post the oldest due report, or else to finalize figures."""

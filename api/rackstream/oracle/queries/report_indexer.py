@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -102,10 +103,8 @@ class ReportIndexer:
             except (Unavailable, ChainError) as error:
                 _log.warning("report index postponed", reason=error.message)
                 await asyncio.sleep(1.0)
-            try:
+            with suppress(TimeoutError):
                 await asyncio.wait_for(self._wake.wait(), timeout=1.0)
-            except TimeoutError:
-                continue
 
     async def run_once(self) -> None:
         """Index new blocks. Then fetch the missing batches of reports that were indexed before."""

@@ -18,12 +18,13 @@ from rackstream.domain.telemetry.figures import (
     MeasureGpu,
     Totals,
     floor_totals,
+    total,
 )
 from rackstream.domain.telemetry.roster import SHARDS, Roster
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.domain.telemetry.samples import Sample, canonical_samples
 from rackstream.domain.telemetry.shard_jobs import batches_in
-from rackstream.domain.telemetry.shards import PERIOD_MS, StoredBatches, total
+from rackstream.domain.telemetry.shards import PERIOD_MS, StoredBatches
 from rackstream.errors import Incoherent, OutOfRange, Oversized
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.onchain.chain_watch import ChainWatch

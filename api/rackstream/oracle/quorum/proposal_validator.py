@@ -24,7 +24,7 @@ The refusal names the failing cluster with the lowest id. With shards, 7 is chec
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Final
 
@@ -222,15 +222,9 @@ class ProposalValidator:
 
 
 def _difference(proposed: ClusterFigures, own: ClusterFigures) -> str:
-    fields = (
-        "energy_wh",
-        "contracted_gpu_seconds",
-        "available_gpu_seconds",
-        "busy_gpu_seconds",
-        "billable_gpu_seconds",
-    )
+    computed = asdict(own)
     return ", ".join(
-        f"{field} is {getattr(proposed, field)}, this reporter computed {getattr(own, field)}"
-        for field in fields
-        if getattr(proposed, field) != getattr(own, field)
+        f"{field} is {value}, this reporter computed {computed[field]}"
+        for field, value in asdict(proposed).items()
+        if value != computed[field]
     )

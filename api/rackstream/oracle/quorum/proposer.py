@@ -31,6 +31,7 @@ import asyncio
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -119,10 +120,8 @@ class Proposer:
             else:
                 # Batches arrive in bursts: run once for all of them.
                 await asyncio.sleep(poll_seconds / 2)
-                try:
+                with suppress(TimeoutError):
                     await asyncio.wait_for(self._wake.wait(), timeout=max(poll_seconds, 1.0))
-                except TimeoutError:
-                    continue
 
     async def run_once(self) -> bool:
         """Propose the oldest report that is due. Return False if the proposal got no quorum."""

@@ -23,11 +23,11 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.attestation.admission import Admission
 from rackstream.domain.telemetry import shard_jobs
 from rackstream.domain.telemetry.epochs import epoch_window_ms
-from rackstream.domain.telemetry.figures import LOOKBACK_MS, Measured
+from rackstream.domain.telemetry.figures import LOOKBACK_MS, Measured, total
 from rackstream.domain.telemetry.roster import SHARDS, Roster
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.domain.telemetry.samples import Sample
-from rackstream.domain.telemetry.shards import PERIODS, Selection, StoredBatches, total
+from rackstream.domain.telemetry.shards import PERIODS, Selection, StoredBatches
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.proofs.admissions import Admissions
 from rackstream.oracle.samples.manifests import Manifests
