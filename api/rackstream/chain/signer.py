@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import takewhile
@@ -43,6 +44,9 @@ from rackstream.types import Address, Signature
 
 MINING_SECONDS: Final = 600
 """The longest time that a command waits for a transaction."""
+
+RESEND_SECONDS: Final = 30
+"""How often a command checks that the node still has a transaction that others wait behind."""
 
 _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
@@ -92,6 +96,9 @@ class Signer:
         refuse_well_known(self.address, client.chain_id)
         if step.nonce is not None and await client.nonce_of(self.address, "pending") > step.nonce:
             raise Conflict(f"{self.address} has sent another transaction meanwhile: run this again")
+        return await self._estimate_and_submit(client, step)
+
+    async def _estimate_and_submit(self, client: ChainClient, step: Step) -> bytes:
         try:
             gas_limit = with_margin(await client.estimate(self._call(step))) + step.spare_gas
             return await self._submit(client, step, gas_limit)
@@ -108,7 +115,11 @@ class Signer:
 
     async def wait(self, client: ChainClient, step: Step, tx_hash: bytes) -> Receipt:
         """Wait until a submitted step is mined, and return its receipt. Raises if it failed."""
-        receipt = await client.wait_for_receipt(tx_hash, MINING_SECONDS)
+        deadline, receipt = time.monotonic() + MINING_SECONDS, None
+        while receipt is None and time.monotonic() < deadline:
+            receipt = await client.wait_for_receipt(tx_hash, min(RESEND_SECONDS, MINING_SECONDS))
+            if receipt is None and step.nonce is not None:
+                tx_hash = await self._resend_if_lost(client, step, tx_hash)
         if receipt is None:
             raise NotMined(
                 f"transaction {to_hex(tx_hash)} is not mined after {MINING_SECONDS} s. It may"
@@ -120,6 +131,14 @@ class Signer:
             await client.request("eth_call", [self._call(step), hex(receipt.block_number)])
             raise ChainError(f"transaction {to_hex(tx_hash)} failed", value=to_hex(tx_hash))
         return receipt
+
+    async def _resend_if_lost(self, client: ChainClient, step: Step, tx_hash: bytes) -> bytes:
+        """Send a step again if the node has dropped it, because later steps wait behind its nonce.
+        Returns the hash to wait for. A nonce is mined only once, so nothing is paid twice."""
+        with suppress(Unavailable, NodeRefused, ContractReverted):
+            if not await client.is_known(tx_hash):
+                return await self._estimate_and_submit(client, step)
+        return tx_hash
 
     def _call(self, step: Step) -> dict[str, str]:
         call = {"from": self.address, "data": to_hex(step.data)}

@@ -26,7 +26,8 @@ def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
             "createdFromSafeAddress": safe,
         },
         "transactions": [
-            {"to": step.to, "value": "0", "data": to_hex(step.data)} for step in plan.steps
+            {"to": step.to, "value": str(step.wei), "data": to_hex(step.data)}
+            for step in plan.steps
         ],
     }
     batch["meta"]["checksum"] = checksum({**batch, "meta": {**batch["meta"], "name": None}})

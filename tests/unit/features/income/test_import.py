@@ -1,11 +1,15 @@
 """`rackstream income import`: each line is paid once."""
 
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import AsyncMock
 
 import pytest
 from ape import chain
 
-from rackstream.chain.signer import Signer
+from rackstream.chain import signer
+from rackstream.chain.client import ChainClient
+from rackstream.chain.signer import NotMined, Signer
+from rackstream.domain.revenue.outside_income import pack_line
 from rackstream.errors import NodeRefused
 from rackstream.kit.cli import run
 from tests.support.scenario import USD
@@ -148,11 +152,11 @@ def test_import__a_line_paid_under_a_free_text__is_found_from_its_export(
     assert terminal.json(line, operator)["toPayUsd6"] == "0"
 
 
-@pytest.mark.parametrize(("max_pending", "blocks"), [(16, 3), (4, 10)])
+@pytest.mark.parametrize(("max_pending", "blocks"), [(16, 1 + 3), (4, 1 + 10)])
 def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
     imported, books, operator, monkeypatch, max_pending, blocks
 ):
-    """A block is mined only when the command waits for one."""
+    """A block is mined only when the command waits for one. The approval has the first."""
     submit, wait, pending = Signer.submit, Signer.wait, []
 
     async def limited(self, client, step):
@@ -180,3 +184,29 @@ def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
         chain.provider.auto_mine = True
 
     assert (paid, chain.blocks.height) == (40, height + blocks)
+
+
+@pytest.mark.parametrize(("is_killed", "usd"), [(False, 321), (True, 301)])
+def test_import__node_drops_a_line_then_another_file__pays_no_line_twice(
+    imported, books, operator, monkeypatch, is_killed, usd
+):
+    """C waits behind B, and is mined as soon as any transaction takes the nonce of B."""
+    send_raw, sent = ChainClient.send_raw, []
+
+    async def dropping(client, raw):
+        if pack_line("B", range(20_455, 20_456)) in raw and not sent:
+            sent.append(raw)
+        else:
+            await send_raw(client, raw)
+
+    books.scenario.system.stablecoin.approve(books.waterfall, 1_000 * USD, sender=operator)
+    monkeypatch.setattr(ChainClient, "send_raw", dropping)
+    monkeypatch.setattr(signer, "RESEND_SECONDS", 0)
+    with monkeypatch.context() as first_run:
+        if is_killed:
+            first_run.setattr(Signer, "_resend_if_lost", AsyncMock(side_effect=NotMined("killed")))
+        imported("2026-01-01,1,A\n2026-01-02,20,B\n2026-01-03,300,C\n")
+    imported("2026-01-03,300,C\n")
+
+    assert sent
+    assert books.state.received == usd * USD

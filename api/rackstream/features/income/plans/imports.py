@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rackstream.chain import roles
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import pack_line
@@ -68,7 +68,17 @@ async def plan_import(
         )
         for line, usd6 in due.items()
     )
-    steps = Plan.of(await platform.approval(sender, waterfall, total), *payments).steps
+    # An interrupted import can leave payments waiting behind a lost transaction. The first step
+    # would release them, so it must not be a payment itself.
+    approval = await platform.approval(sender, waterfall, total)
+    steps = [approval or await _same_approval(platform, sender), *payments]
     if nonce is not None:
         steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
     return Plan(steps, terms)
+
+
+async def _same_approval(platform: Platform, sender: Address) -> Step:
+    """Plan an approval that leaves the waterfall's allowance as it is."""
+    coin, waterfall = platform.stablecoin, platform.waterfall.address
+    allowance = await coin.read("allowance", sender, waterfall)
+    return coin.step("approve", waterfall, allowance, text="Confirm the Waterfall's allowance.")
