@@ -73,7 +73,7 @@ class Problems:
             return None
 
     def raise_any(self, where: str) -> None:
-        """Raise the only problem, or InvalidInput with a list of the first hundred."""
+        """Raise the recorded problem, if any. For several, raise InvalidInput listing up to 100."""
         if len(self._found) == 1:
             raise self._found[0]
         if self._found:
@@ -148,7 +148,7 @@ def as_table(value: object, name: str, expected: str = "a table of fields") -> d
 
 
 def text_in(table: Mapping[str, Any], key: str, name: str | None = None) -> str:
-    """Read a non-blank string from a table. Raises Malformed, naming `name` or else `key`."""
+    """Read a non-blank string from a table. Raises Malformed for `name` (default: `key`)."""
     value = table.get(key)
     if not isinstance(value, str) or not value.strip():
         raise Malformed(name or key, value, "a text")

@@ -1,6 +1,6 @@
 """Reads a text file that lists GPUs.
 
-Every line must be understood. A line that is skipped could be an error message in place of a GPU.
+An unrecognised line is an error: it could be a tool's error message in place of a GPU.
 """
 
 from __future__ import annotations

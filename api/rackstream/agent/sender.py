@@ -1,4 +1,4 @@
-"""Sends the outbox to all reporters in parallel, to each in the order of the sequence numbers.
+"""Sends the outbox to all reporters in parallel. Each reporter gets the batches in sequence order.
 
 The reporter's answer decides what happens to a batch:
 
@@ -8,16 +8,16 @@ The reporter's answer decides what happens to a batch:
 | any with the code `not-measured-yet`    | done: it is from before the cluster's first epoch     |
 | 400, 409, 413, 422                      | rejected: record the reason, send the next batch      |
 | 401, 403, 404 and other 4xx             | retry slowly: the agent or the GPU may be registered  |
-|                                         | later; after MAX_TRIES, send the next batches first,  |
-|                                         | of which each refused one gets one try                |
+|                                         | later; after MAX_TRIES, send the later batches first, |
+|                                         | with one try each                                     |
 | 408, 425, 429, 5xx, others, no answer   | retry with exponential backoff                        |
 | any with the code `in-the-future`       | retry with exponential backoff: the clocks differ     |
 | any with `unknown-gpu`, `wrong-agent`   | if most reporters agree, replace the batch by one     |
 |                                         | without this GPU (see `unregistered_gpus.py`);        |
 |                                         | otherwise retry slowly                                |
 
-The agents of a large cluster all sample at the same moment. Its reporters therefore name a time in
-their receipts (`spreadMs`), and each agent delays new batches by its own part of that time.
+The agents of a large cluster all sample at the same moment. Its reporters therefore put a duration
+in their receipts (`spreadMs`), and each agent delays new batches by a random fraction of it.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class Answer:
     Attributes:
         status: The HTTP status; 0 if there was no answer.
         reason: A message for people.
-        unregistered: The GPU because of which the batch was refused.
+        unregistered: The unregistered GPU that caused the refusal, if any.
         spread_ms: The time over which the reporter asks agents to spread their requests.
     """
 
@@ -164,7 +164,6 @@ class Sender:
             self._has_changed.set()
 
     async def run(self) -> None:
-        """Deliver until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             while True:
                 self._has_changed.clear()

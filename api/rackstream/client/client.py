@@ -5,7 +5,7 @@
 
 1. The gateway answers an unpaid request with its terms: chain, contract, gateway and stablecoin.
 2. The client checks that the gateway knows the key, and opens a voucher channel with these terms.
-   They stay fixed for the client's life.
+   The terms stay fixed for the client's life.
 3. The key signs vouchers in this process, and is never sent.
 
 The README explains why the terms need not come from a trusted source.
@@ -65,10 +65,10 @@ class Balance:
     Attributes:
         available_usd6: The payer's balance that the key can still use, within the key's own limit
             on chain.
-        spent_usd6: The key's spending since this client's first request, also by other clients.
+        spent_usd6: Spent with the key, by any client, since this client's first request.
         payer_usd6: The payer's balance; None from gateways before release 0.4.0.
-        key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, and its terms.
-        refusal: The reason why the key can pay nothing; None if it can.
+        key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
+        refusal: The reason why the key cannot pay; None if it can pay.
     """
 
     available_usd6: int

@@ -9,8 +9,8 @@ Exit status: 0 stopped by a signal, 1 failed while running, 2 invalid settings.
 
 `rackstream oracle check` lists the problems that prevent a start (see `preflight`); it exits with 0
 if there are none, else with 1. `rackstream oracle possession --operator ADDRESS` prints the
-signature with which the key proves to the ReporterRegistry that it belongs to this operator.
-`worker` and `relay` run the processes of these modules.
+signature that proves to the ReporterRegistry that the reporter's key belongs to this operator.
+The subcommands `worker` and `relay` run `oracle/worker.py` and `oracle/relay.py`.
 """
 
 from __future__ import annotations

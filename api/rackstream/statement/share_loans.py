@@ -2,7 +2,8 @@
 
 - A repayment's event names its interest and its principal. A debt that the lender forgave has the
   same event, but is no payment, and is left out.
-- If the stablecoin refused a payment, it counts for the borrower at once, for the lender when paid.
+- If the stablecoin refuses the transfer to the lender, the payment counts for the borrower at once.
+  It counts for the lender only when the money arrives.
 - Each loan's principal, and what is owed to a lender, must equal the contract's figures.
 
 The income of a loan wallet is in the share's events, which `reader.py` reads.

@@ -84,8 +84,6 @@ class ListedReceipt:
 
 
 class CustomerReceipts:
-    """Lists a customer's receipts from the gateway's database."""
-
     def __init__(self, database: Database) -> None:
         self._database = database
 

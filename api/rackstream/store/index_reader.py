@@ -35,8 +35,8 @@ EventPlace = tuple[int, int]
 """A block number and the event's index in that block."""
 
 Position = tuple[IndexedBlock, bool]
-"""The last block that was read, and whether all contracts were read up to it. The events of a new
-cluster's share are read a moment later."""
+"""The last indexed block, and whether all contracts were indexed up to it. The share token of a new
+cluster is indexed a moment after the other contracts."""
 
 _NEWEST_PLACE: Final = (2**62, 0)
 
@@ -145,8 +145,8 @@ select owner, balance from (
 class IndexedAccount:
     """A holder's income account and its cluster's income stream, at one point in time.
 
-    `place` is that time's index in the query. `is_own` is false for income that another owner has
-    assigned to the holder.
+    `place` is the position of that time in the `seconds` passed to `accounts_at`. `is_own` is false
+    for income that another owner has assigned to the holder.
     """
 
     place: int
@@ -169,7 +169,7 @@ class IndexSnapshot:
         return _position_in(await self._rows(_POSITION))
 
     async def blocks_before(self, seconds: Sequence[int]) -> list[int]:
-        """The newest stored block before each Unix second; -1 if there is none."""
+        """For each Unix time in `seconds`, the newest stored block before it; -1 if none."""
         return [row.block_number for row in await self._rows(_BLOCKS_BEFORE, seconds=list(seconds))]
 
     async def _family(self, account: Address) -> tuple[list[int], list[bytes]]:
@@ -179,8 +179,8 @@ class IndexSnapshot:
         return self._families[account]
 
     async def accounts_at(self, account: Address, seconds: Sequence[int]) -> list[IndexedAccount]:
-        """Return an account's state in each of its clusters at the end of each Unix second. This
-        includes income assigned to it, and lost wallets whose income it has received."""
+        """Return an account's state in each of its clusters at the end of each of `seconds`. This
+        includes income assigned to the account, and lost wallets whose income it has received."""
         clusters, accounts = await self._family(account)
         if not clusters:
             return []

@@ -44,10 +44,10 @@ class Source(Protocol):
         """
 
     def names(self) -> Collection[str]:
-        """The names of the GPUs that it has sampled or will sample."""
+        """The names of the GPUs that this source has sampled or will sample."""
 
     def name_of(self, gpu: GpuId) -> str:
-        """The GPU's UUID, or its id if the source does not know it."""
+        """The GPU's UUID. Falls back to the GPU's id if the UUID is unknown."""
 
     async def release(self) -> None:
         """Close the GPUs, so that they can be reset. The next `collect` opens them again."""

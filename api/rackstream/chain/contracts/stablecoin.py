@@ -45,13 +45,15 @@ class Stablecoin(Contract):
         return str(await self.read("version", block=block))
 
     async def is_paused(self, *, block: At = "latest") -> bool:
-        """Whether its issuer has paused all transfers. Raises ContractReverted or UndecodableAnswer
-        if the stablecoin does not have this function.
+        """Whether the stablecoin's issuer has paused all transfers.
+
+        Raises ContractReverted or UndecodableAnswer if the stablecoin does not have this function.
         """
         return bool(await self.read("paused", block=block))
 
     async def is_blacklisted(self, account: Address, *, block: At = "latest") -> bool:
-        """Whether its issuer has blocked an account. Raises the errors of `is_paused`."""
+        """Whether the stablecoin's issuer has blocked an account. Raises the errors of
+        `is_paused`."""
         return bool(await self.read("isBlacklisted", account, block=block))
 
     async def is_used(self, payer: Address, nonce: bytes, *, block: At = "latest") -> bool:
@@ -79,7 +81,6 @@ class Stablecoin(Contract):
         return responses[0] != responses[1]
 
     def encode_transfer_with_authorization(self, payment: ExactPayment) -> bytes:
-        """Calldata of `transferWithAuthorization` with the signature as bytes."""
         one = payment.authorization
         return self.encode(
             _TRANSFER_WITH_AUTHORIZATION,

@@ -5,8 +5,8 @@ not trusted:
 
 1. An announcement is valid only while its signer has the role on chain: a key in the set of
    reporters, the operator of the gateway's cluster, or a KYC provider.
-2. It is stored, and only one with a higher number replaces it. So a server that hides or replays
-   entries changes nothing for those who have seen them.
+2. Valid announcements are cached, and are replaced only by announcements with a higher number. So
+   the server cannot hide or roll back an announcement that a client has already seen.
 """
 
 from __future__ import annotations
@@ -68,8 +68,8 @@ def file_url(url: str) -> str:
 class Directory:
     """Discovers and verifies the URLs of a platform's services, and caches them on disk.
 
-    `members` are the keys in the reporter set. `reporter_urls` is updated in place. Before the
-    first refresh, it has all stored URLs.
+    `members` are the keys in the reporter set. `reporter_urls` starts with all cached reporter
+    URLs, and `refresh` updates that list in place.
     """
 
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
@@ -119,8 +119,8 @@ class Directory:
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign and store an announcement, unless the stored one has the same URL. Returns the one
-        in force. Pass the current Unix second as `wanted.number`."""
+        """Sign and store an announcement, unless the stored one has the same URL. Returns the
+        announcement in force. Pass the current Unix time in seconds as `wanted.number`."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
         if known and known.url == wanted.url:

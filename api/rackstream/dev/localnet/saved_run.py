@@ -66,7 +66,7 @@ class SavedRun:
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
         second_cluster_id: The other live cluster; None in a run of an earlier version.
         offers_expire_at: The Unix second from which a run posts the standing offers again.
-        own: None until a run has sold the models of a server.
+        own: The cluster of this machine's GPUs; None until a run has sold a model server's models.
         second_price_usd6: As `price_usd6`, in the other cluster. Earlier versions did not save it.
     """
 

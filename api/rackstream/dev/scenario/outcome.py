@@ -15,11 +15,11 @@ class MonthResult:
         income: Paid by customers on the payday.
         operator, reserve, holders: The amount that each got on the payday. The operator's amount is
             net of escrow that reports have released.
-        lenders: The same for each loan.
+        lenders: The amount that each loan got on the payday.
         debts: What each loan is owed.
-        coverage_bps: (rent earned − operating cost) ÷ (interest + principal due by the tables), in
-            1/10,000; None without a payment due.
-        operator_short, lenders_short: Due and not paid. A cash sweep makes no loan late.
+        coverage_bps: (rent earned − operating cost) ÷ (interest + scheduled principal), in
+            1/10,000; None if no payment is due.
+        operator_short, lenders_short: Due but unpaid. A cash sweep does not increase what is due.
         is_swept: Whether a loan that sweeps cash received money.
         is_default: Whether a loan was in default, on the payday or the day before.
     """
@@ -92,11 +92,11 @@ class LifeOutcome:
     """A finished scenario.
 
     Attributes:
-        months: Month 0 is the GPUs' acceptance.
+        months: The result of each month. In month 0 the GPUs are accepted.
         compared: How many figures of the contracts were equal to the exact model's.
         reports: Hours that the oracle counted.
         supplier: What the supplier kept.
-        dismissed_operator: The part of `operator` that the first one got; None if it stayed.
+        dismissed_operator: The dismissed operator's part of `operator`; None without a dismissal.
         refinanced: The part of the senior loan that a new loan repaid.
     """
 

@@ -120,7 +120,7 @@ class QuietChain:
 
 @contextmanager
 def quiet_chain(folder: Path, genesis_time: int) -> Iterator[QuietChain]:
-    """Run the two Anvil nodes during the `with` block. Their logs go to `folder`."""
+    """Run two Anvil nodes, an empty one and its fork, in a `with` block. Logs go to `folder`."""
     empty_port, port = free_ports(2)
     empty = Anvil(
         empty_port, folder / "anvil.json", folder / "empty.log", genesis_time=genesis_time

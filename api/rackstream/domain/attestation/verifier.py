@@ -2,12 +2,12 @@
 
 1. There are exactly five certificates, each signed by the next, and the last has a pinned key. A
    chip's certificate can issue others, so a longer chain would let one leaked key invent chips.
-2. The second names a GPU's boot ROM, and its serial number ends in the chip's identifier. NVSwitch
-   chips descend from the same authority; only name and serial number tell them apart.
+2. The second certificate names a GPU's boot ROM, and has a serial number that ends in the chip's
+   identifier. Only these two fields tell a GPU from an NVSwitch chip, which has the same authority.
 3. The report is an SPDM 1.1 request for measurements and its response, without spare bytes. The
    request has the nonce.
-4. Its last 96 bytes are the first certificate's P-384 signature of the rest. Chips make both forms
-   of `s`, so a signature does not identify a report.
+4. The report's last 96 bytes are a P-384 signature of the rest, by the first certificate's key.
+   Chips produce both high and low values of ECDSA's `s`, so a signature cannot serve as an id.
 
 Revocation lists and firmware versions are not checked: their answers change with time, and all
 reporters must reach the same verdict.
@@ -36,7 +36,7 @@ NVIDIA_ROOT: Final = bytes.fromhex(
     "030e4c14a33bf8a5626658db4129607e4cbf4519c4412716f4"
     "d0d917c4978005bdeabeaefd57bc66082d718a4f8b6052e1"
 )
-"""The key of "NVIDIA Device Identity CA". Its certificate was issued more than once."""
+"""The key of "NVIDIA Device Identity CA". NVIDIA issued several certificates for this key."""
 
 SIMULATED_ROOT: Final = bytes.fromhex(
     "03b86a5fbf3c1ebea9f8da0cfe33da2fe3c5725b5b71457c25"
@@ -51,9 +51,9 @@ NONCE_BYTES: Final = 32
 SIGNATURE_BYTES: Final = 96
 
 REQUEST: Final = bytes.fromhex("11e001ff")
-"""SPDM 1.1, GET_MEASUREMENTS, signed, all blocks. The nonce and a slot number follow."""
+"""Starts a signed SPDM 1.1 GET_MEASUREMENTS of all blocks. The nonce and a slot number follow."""
 RESPONSE: Final = bytes.fromhex("1160")
-"""SPDM 1.1, MEASUREMENTS. Two parameters and the number of blocks follow, then their length."""
+"""Starts an SPDM 1.1 MEASUREMENTS response. Two parameters, block count and length follow."""
 
 _REQUEST_BYTES: Final = len(REQUEST) + NONCE_BYTES + 1
 _BOOT_ROM: Final = re.compile(r"(G[A-Z][0-9]{3}) A[0-9]{2} [GF]SP BROM")

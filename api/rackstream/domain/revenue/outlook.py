@@ -146,7 +146,7 @@ class Case:
 
     @cached_property
     def return_bps(self) -> int:
-        """The annual internal rate of return. The search is capped at 100 % a month."""
+        """The annual internal rate of return. The result is capped at a rate of 100 % a month."""
 
         def is_above(factor: int) -> bool:
             balance = self.stake_usd6 * _ONE

@@ -25,8 +25,8 @@ class Payment:
 
     Attributes:
         fees_usd6: The part that went to the platform and to the owners of models.
-        is_direct: Whether it went to the waterfall, and not through a lease or a gateway.
-        period: The epochs that a line of a statement covers.
+        is_direct: Whether it was paid straight to the waterfall, not through a lease or a gateway.
+        period: For income from outside the platform, the epochs in which it was earned.
     """
 
     epoch: Epoch

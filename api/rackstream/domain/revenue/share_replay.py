@@ -32,12 +32,12 @@ class IncomeAccount:
     """The income that one owner's shares have earned for one payee, in 2⁻⁷² × 10⁻⁶ dollars.
 
     Attributes:
-        balance: The owner's shares, in its own account; 0 in the accounts of others.
+        balance: The owner's shares; 0 if this account holds income assigned to a payee.
         income: The shares that earn for the payee, and all that they have earned.
         claimed_usd6: What was paid out, in 10⁻⁶ dollars.
-        inherited: The part of `income` that came from a lost wallet; negative in that wallet's.
+        inherited: The part of `income` that came from a lost wallet; negative for the lost wallet.
         successor: The wallet that replaced this one after it was lost.
-        pledged: The shares that earn for the payee, by the taker to whom they are encumbered.
+        pledged: The shares that earn for the payee, by the taker to whom they are pledged.
     """
 
     balance: int = 0

@@ -94,8 +94,6 @@ def claimable(share: ShareReading, account: AccountState, now: int) -> GrowingAm
 
 @dataclass(frozen=True)
 class HoldingRow:
-    """An account's shares of one cluster."""
-
     cluster: ClusterPage
     share: ShareReading
     account: AccountState
@@ -120,8 +118,6 @@ class HoldingRow:
 
 @dataclass(frozen=True)
 class PortfolioPage:
-    """An account's shares and income in all clusters."""
-
     owner: Address
     rows: tuple[HoldingRow, ...]
 
@@ -131,7 +127,7 @@ class PortfolioPage:
         return total([row.ready for row in self.rows])
 
     def at(self, now: int) -> PortfolioPage:
-        """Return the page with the income that has streamed until a later second."""
+        """Return a copy of the page, with its claimable income extrapolated to the time `now`."""
         rows = (replace(row, claimable=grown(row.claimable, now)) for row in self.rows)
         return PortfolioPage(self.owner, tuple(rows))
 

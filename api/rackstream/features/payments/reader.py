@@ -61,7 +61,7 @@ class RegisteredModel:
 
 @dataclass(frozen=True, slots=True)
 class Royalties:
-    """A model's total earnings, and the amount that its payee is owed for all its models."""
+    """A model's total earnings, and the amount owed to its payee for all the payee's models."""
 
     earned_usd6: int
     owed_usd6: int

@@ -36,8 +36,8 @@ class Rules:
 
 @dataclass(frozen=True, slots=True)
 class Pledge:
-    """The shares that an owner has pledged to one taker, in 10⁻⁶ share. The income of `assigned`
-    of them goes to `payee`. Without `expires_at`, only the taker can end the pledge."""
+    """The shares that an owner has pledged to one taker, in 10⁻⁶ share. `assigned` is the part
+    whose income goes to `payee`. Without `expires_at`, only the taker can end the pledge."""
 
     cluster_id: int
     taker: Address

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 class ListedShareOffer(Model):
-    """An offer to buy or sell shares. Pass `maker` to `salt`, in order, to `ShareMarket.take`."""
+    """An offer to buy or sell shares.
+
+    Pass the fields from `maker` through `salt`, in order, to `ShareMarket.take`.
+    """
 
     offer_id: Hash
     maker: Account

@@ -108,9 +108,9 @@ async def propose(
     wanted: Sequence[Answer | TrusteeRequest],
     text: str,
 ) -> Plan:
-    """Plan a proposal, unless the same one is open. A holder may first delegate to itself.
+    """Plan a proposal, unless the same one is open. If needed, plan a self-delegation first.
 
-    Raises InvalidInput for too long a text, and VoteRefused if the proposer has too few votes.
+    Raises InvalidInput if the text is too long, and VoteRefused if the proposer has too few votes.
     """
     if len(text) > MAX_TEXT:
         raise InvalidInput(

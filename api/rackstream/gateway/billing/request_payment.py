@@ -19,9 +19,8 @@ from rackstream.store.journal import StoredReceipt
 from rackstream.types import Address, ClusterId
 
 MAX_ANSWER_SECONDS: Final = 600.0
-"""Maximum duration of an answer. It must be less than `EXPIRY_MARGIN_SECONDS`, which leaves time to
-collect the charge before the session key or lock expires.
-"""
+"""Maximum duration of an answer. It must be less than `EXPIRY_MARGIN_SECONDS`, so that the gateway
+can collect the charge before the session key or lock expires."""
 
 VOUCHER_TIMEOUT_SECONDS: Final = 60
 """The time that a client should wait for the acceptance of a request that is paid by voucher."""
@@ -30,8 +29,8 @@ VOUCHER_TIMEOUT_SECONDS: Final = 60
 class RequestPayment(Protocol):
     """The payment for one request. `cluster_id` is the only cluster it can pay; None means any.
 
-    `PaymentMethods.accept` returns it with `hold` already called. Then call `begin` when there is
-    output to send, `record` before each part is sent, and always `release` at the end.
+    `PaymentMethods.accept` creates the payment and calls `hold`. The caller then calls `begin` when
+    there is output to send, `record` before each part is sent, and always `release` at the end.
     """
 
     @property

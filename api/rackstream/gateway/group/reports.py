@@ -35,7 +35,7 @@ class Reports:
     async def publish(self, requests: Sequence[int]) -> None:
         """Store this process's report if it has changed. Raises StoreUnavailable.
 
-        `requests` has the count for each partition, in which older requests weigh less.
+        `requests` has a request count for each partition. Older requests count less than new ones.
         """
         report = {
             "requests": requests,

@@ -31,7 +31,7 @@ MEDIA_TYPE: Final = "text/event-stream"
 _MIN_POLL_SECONDS: Final = 0.1
 
 _READ_AT_A_TIME: Final = 2
-"""The number of streams that read at once. It is low, so that pages need not wait."""
+"""How many streams may read their state at once. Kept low, so that page requests need not wait."""
 
 
 class FollowedState(NamedTuple):

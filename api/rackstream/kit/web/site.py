@@ -81,7 +81,6 @@ class Site:
         return self._readers.get(kind)
 
     def render(self, template: str, **values: object) -> str:
-        """Render a template as HTML."""
         return self._templates.get_template(template).render(**values)
 
     def page(
@@ -114,7 +113,7 @@ def since_block(request: Request) -> int:
 
 
 def parse_id(text: str) -> int:
-    """Parse an id in a page's URL. An invalid one gives the page "not found"."""
+    """Parse an id in a page's URL. An invalid id results in the "not found" page."""
     if not (text.isascii() and text.isdecimal() and len(text) <= 10):
         raise HTTPException(HTTPStatus.NOT_FOUND)
     return int(text)

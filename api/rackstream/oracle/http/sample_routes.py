@@ -102,11 +102,12 @@ async def post_samples(request: Request) -> Response:
     openapi_extra=request_body({"type": "string"}, JSON_LINES),
 )
 async def post_bulk(request: Request) -> Response:
-    """One batch a line, at most 1,000 and 8 MiB. Each is treated as by `POST /v1/samples`, so a bad
-    one does not affect the others.
+    """Send one batch per line, at most 1,000 batches and 8 MiB. Each batch is handled as in `POST
+    /v1/samples`, so a bad one does not affect the others.
 
-    The answer has a line for each, in the same order: the receipt or the problem, with the `status`
-    that the batch alone would get."""
+    The answer has one line per batch, in the same order: the receipt or the problem, with the
+    `status` that the batch alone would get.
+    """
     lines = [
         {"status": 200, **responses.receipt(outcome)}
         if isinstance(outcome, Accepted)

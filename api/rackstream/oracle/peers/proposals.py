@@ -10,8 +10,8 @@ roots of the cluster's shards with samples.
 `rulesVersion` is the version of the rules (`api/rackstream/domain/telemetry/rules.py`) that the
 figures were computed with; default: version 1. `figures` is the packed word of
 `contracts/types/ClusterFigures.sol` in decimal. `signature` is the proposer's signature of the
-report and counts for the quorum, so a proposer can be penalised for a wrong report. It does not
-cover the batches: a peer that cannot compute the report from them does not sign.
+report and counts for the quorum, so a proposer can be penalised for a wrong report. The signature
+does not cover the batches, but a peer signs only if it can compute the report from them.
 """
 
 from __future__ import annotations

@@ -110,8 +110,9 @@ class Commit:
             await self._lock(new)
 
     async def with_same_sequence(self, batches: Sequence[PackedBatch]) -> list[ReceivedBatch]:
-        """The stored batches that share agent and sequence number with any of these. Folded batches
-        are found only within the same period."""
+        """The stored batches that share agent and sequence number with any of `batches`. A batch
+        that was folded into a block is found only if both batches are in the same 5-minute
+        period."""
         if not batches:
             return []
         wanted = {(*key_of(batch), batch.sequence) for batch in batches}

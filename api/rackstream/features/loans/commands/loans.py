@@ -197,9 +197,9 @@ async def propose(
 ) -> None:
     """Propose the terms of a loan, and agree to them.
 
-    Sponsor and trustee must both agree; the second does so with `consent approve`. A sponsor that
-    does not answer for 90 days is overruled. `consent execute` then opens the loan. The first
-    deposit makes the terms final.
+    Sponsor and trustee must both agree; the second does so with `consent approve`. If the sponsor
+    does not answer for 90 days, its consent is not needed. `consent execute` then opens the loan.
+    The first deposit makes the terms final.
     """
     from rackstream.features.loans.plans.borrowing import WantedLoan, opening
 

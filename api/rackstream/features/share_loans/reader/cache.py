@@ -55,8 +55,8 @@ class ClusterLending:
 class ShareLoanCache:
     """Caches offers and loans per block. A deployment without ShareLoans has neither.
 
-    Loans are ordered by urgency: auctions, called loans, those with a borrower's price, other open
-    ones, repaid ones. All methods raise the errors of `ChainClient.request`.
+    Loans are ordered by urgency: in auction, called, offered for sale by the borrower, otherwise
+    open, and repaid. All methods raise the errors of `ChainClient.request`.
     """
 
     def __init__(self, platform: Platform, market: ShareOfferReader) -> None:

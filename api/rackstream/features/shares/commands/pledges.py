@@ -99,7 +99,7 @@ async def release(
 @pledge.sends("allow-taker", signer="the platform's admin")
 @click.option("--taker", type=Wallet(), required=True, help="A contract, such as a lender's.")
 async def allow_taker(run: Run, taker: Address) -> None:
-    """Let owners pledge shares to a contract. It can deliver pledged shares to others."""
+    """Let owners pledge shares to a contract. That contract can transfer the pledged shares."""
     from rackstream.features.shares import plans
 
     if await run.send(await plans.allow_taker(run.platform, run.address, taker)):
