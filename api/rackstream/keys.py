@@ -70,8 +70,8 @@ def open_key(
     """Load a signing key, from hexadecimal or from a keystore with a password file.
 
     Raises:
-        KeyRefused: Neither or both are given, the keystore is unreadable, or a plain or well-known
-            key is used on another chain than the local one.
+        KeyRefused: Not exactly one of `key` and `keystore` is given, or the keystore is unreadable.
+            Outside the local chain, a hexadecimal or well-known key is also refused.
     """
     if (key is None) == (keystore is None):
         raise KeyRefused("set either a key (local chain only) or a keystore, not both")
@@ -94,8 +94,8 @@ def remote_key(url: str, address: Address, chain_id: int) -> RemoteKey:
     """Check that a remote signer is safe to use on this chain, and return a handle to its key.
 
     Raises:
-        KeyRefused: On another chain than the local one, the account is well-known, or the URL is
-            plain http across a network.
+        KeyRefused: The account is well-known, or the URL is plain http across a network. Both are
+            allowed on the local chain.
     """
     _require_private(url, chain_id)
     refuse_well_known(address, chain_id)

@@ -3,9 +3,9 @@ All data is read from the chain.
 
 - GPU time comes from Final reports, in the oracle's events. Reporters serve the samples behind them
   with proofs.
-- Income is what customers paid for the cluster, including fee and royalties, in the hour in which
-  it was collected, or settled by x402 and used. `payers.py` finds the payers, and
-  `rent_payers.py` those of leases. The operator's part of the GPUs' sale is not income.
+- Income is what customers paid, including fee and royalties. It counts in the hour of collection;
+  an x402 payment counts once it is settled and used. The operator's proceeds from selling the GPUs
+  are not income. `payers.py` and `rent_payers.py` identify the payers.
 - Related parties are the accounts declared for that hour
   (`contracts/registry/interfaces/IRelatedParties.sol`).
 """
@@ -123,7 +123,7 @@ class RevenueAuditor(EventReader):
         )
 
     async def doubts(self, count: int) -> list[ClusterDoubt]:
-        """The warnings about energy and work in the last `count` hours, and in the day before."""
+        """The warnings about energy and work in the last `count` hours and the day before them."""
         to = await self._platform.client.block()
         since = await self.first_block(Epoch(max(epoch_at(to.time) - count - HOURS, 0)), to)
         return await self._cross_checks.doubts(self._cluster_id, to, since=since)

@@ -40,8 +40,8 @@ class StuckPayment:
     Attributes:
         id: Unique, even among payments that were stuck at the same place at different times.
         place: A readable description of where it is stuck.
-        contract: The contract that forwards it, with `function` and `arguments`.
-        open_at: The Unix second until which its gateway can still report the usage; 0 for others.
+        contract, function, arguments: The call that forwards the payment.
+        open_at: The Unix time from which `passOn` can be called; 0 for the other functions.
     """
 
     id: str

@@ -1,6 +1,6 @@
 """Contract releases: the data to deploy, verify and call each contract without a compiler.
 
-`releases/NAME.json` describes one release, its contracts in the order of their deployment:
+`releases/NAME.json` lists one release's contracts, in deployment order:
 
 ```json
 {"MetricsOracle": {
@@ -115,7 +115,7 @@ def load(name: str) -> Release:
 def save(release: Release, name: str | None = None) -> Path:
     """Write the release in development; `name` starts a new one. Returns the file's path.
 
-    Raises ConfigurationError if this would change a finished release, or start a second one.
+    Raises ConfigurationError if this would change a finished release or leave two in development.
     """
     current = _in_development()
     chosen = name or current

@@ -18,14 +18,14 @@
   are identified by their `sourceHash`.
 - `codeHash`: keccak256 of the deployed code, including its immutables.
 - `isTestMoney`: true if the stablecoin is TestUsd, which the deployment created and which has no
-  value. It is for people; programs look for `TestUsd` in `contracts`.
+  value. Only people read this field; programs look for `TestUsd` in `contracts`.
 - `previews`: contracts that earlier versions deployed on local chains before their release, without
   constructor arguments. They stay in use. No new ones are added.
-- `switchOvers`: the first epoch of each version of the reporters' rules after the first. Without
-  it, the release's schedule applies (`api/rackstream/domain/telemetry/rules.py`).
+- `switchOvers`: the epoch in which each version of the reporters' rules starts, except version 1.
+  By default, the release's schedule applies (`api/rackstream/domain/telemetry/rules.py`).
 - `pending`: exists during a deployment. All contracts that `deployer` created with a nonce below
-  `nonce` are recorded. If a deployment was interrupted, the next run searches from there for a
-  contract that was created but not recorded.
+  `nonce` are recorded. If a deployment was interrupted, the next run searches from `fromBlock` for
+  a contract that was created but not recorded.
 
 A file is replaced atomically, so readers never see a partial one.
 """
@@ -76,8 +76,8 @@ class ContractRecord:
 
 @dataclass(frozen=True, slots=True)
 class PendingRecord:
-    """Marks an unfinished deployment, so that it can be resumed. Unrecorded contracts may have been
-    created by `deployer` from `nonce` on, after `from_block`."""
+    """Marks an unfinished deployment, so that it can be resumed. `deployer` may have created
+    unrecorded contracts after `from_block`, with nonces of `nonce` or higher."""
 
     deployer: Address
     nonce: int
@@ -110,7 +110,7 @@ class Deployment:
 
     @property
     def origin(self) -> ContractRecord | None:
-        """Return the MetricsOracle's record. Its creation event shows if a node has old events."""
+        """The MetricsOracle's record. A node that has its creation event still has old events."""
         return self.contracts.get("MetricsOracle")
 
     @property

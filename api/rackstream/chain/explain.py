@@ -1,4 +1,4 @@
-"""Contract errors as sentences. The terminal, the console and web pages show the same ones.
+"""Turns contract errors into sentences for the terminal, the console and the web pages.
 
 Each feature lists the errors of its contracts in `REVERTS` in its `messages.py`. An entry is a
 template, a function of the error's fields, or either of them with a hint:
@@ -6,7 +6,7 @@ template, a function of the error's fields, or either of them with a hint:
     "Offering_Closed": "The offering of cluster {clusterId} closed on {closesAt}.",
     "Waterfall_NotLive": ("Cluster {clusterId} is not live.", "rackstream cluster list"),
 
-Fields that end in `Usd6`, `At`, `Bps` or `Seconds` are written in people's units. Others can name
+Fields that end in `Usd6`, `At`, `Bps` or `Seconds` are formatted in readable units. Others can name
 their unit: `{amount:usd}`, `{amount:shares}`, `{deadline:time}`, `{rate:bps}`, `{wait:duration}`,
 `{roleId:role}`.
 """

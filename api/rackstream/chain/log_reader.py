@@ -1,13 +1,12 @@
-"""Reads events from one node, in ranges of blocks that it accepts.
+"""Reads events from one node, in block ranges that the node accepts.
 
-Providers limit the blocks (5 to 50,000), the results or the time of a request for events, and each
-refuses with its own codes and messages. Therefore any refusal but a rate limit halves the range,
-down to a single block, if the node repeats it. `LogWindow` remembers the range that worked.
+Providers limit a request's blocks (5 to 50,000), results or duration, each with its own errors. So
+the reader treats all refusals alike, except rate limits: it retries once, then halves the range
+until the node accepts it. `LogWindow` remembers the range that worked.
 
-Some nodes have deleted old events and respond that there were none. Before the reader believes an
-empty response for old blocks, the node must have an event that exists: the one that a contract of
-the deployment emitted when it was created. This is checked again and again, because nodes go on
-deleting.
+Some nodes delete old events and then report that there were none. Before it reads old blocks, the
+reader therefore asks for a known event: the creation event of a deployed contract. It repeats this
+check because nodes keep deleting.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from rackstream.errors import BlockMissing, ChainTimeout, EventsUnavailable, Nod
 from rackstream.types import Address
 
 WINDOW_BLOCKS: Final = 10_000
-"""The most blocks per request for events, which providers without a limit answer quickly."""
+"""The maximum number of blocks per request. Providers without a limit answer this many quickly."""
 
 MAX_ADDRESSES: Final = 500
 """Contracts per request for events. Nodes accept about a thousand."""
@@ -35,7 +34,7 @@ RECENT_BLOCKS: Final = 1_000
 """The newest blocks, whose events every node has."""
 
 _RETRY_SECONDS: Final = 15.0
-"""Pause until a node without old events is asked for them again."""
+"""The delay before checking again whether a node that lacked old events now has them."""
 
 _HISTORY_SECONDS: Final = 60.0
 """The time for which a node that had old events is assumed to keep them."""

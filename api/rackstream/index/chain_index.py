@@ -1,9 +1,9 @@
 """Keeps the index of past events up to date while the web pages run.
 
 1. Migrate the database, and check that it belongs to this deployment.
-2. Follow the chain (`indexer.py`) and compare samples with the contracts (`comparison.py`).
+2. Follow the chain (`indexer.py`) and spot-check accounts against the contracts (`comparison.py`).
 
-Several processes can share a database: one writes, the others only read and take over when it ends.
+Several processes can share a database. Only one writes; if the writer exits, another takes over.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _PATIENCE_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.02
 
 _STATE_BLOCKS: Final = 64
-"""Nodes keep the contracts' state of the last 128 blocks. Older ones cannot be compared."""
+"""Comparisons pause if the index lags by more blocks, because nodes keep only 128 block states."""
 
 
 @dataclass(frozen=True, slots=True)

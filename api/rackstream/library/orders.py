@@ -78,7 +78,7 @@ class Order:
         Raises:
             Conflict: `send` was called before, or the order is over ten minutes old.
             TransactionRefused: A contract no longer accepts the order.
-            NewTerms: Later steps have terms of their own.
+            NewTerms: The first steps were sent. Review the next steps' terms, and call this again.
         """
         if self._is_sent:
             raise Conflict("this order was already sent: plan a new one to repeat it")

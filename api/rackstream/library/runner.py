@@ -28,9 +28,9 @@ _Value = TypeVar("_Value")
 
 
 class Runner:
-    """Runs CLI commands on one connection. The first one verifies the deployment record.
+    """Runs CLI commands on one connection, and verifies the deployment record only once.
 
-    Each command gets its own chain client. Its `cluster_id` can be a share's symbol.
+    Each command gets its own chain client. A `cluster_id` argument can be a share's symbol.
     """
 
     def __init__(self, connection: Connection, output: Console | None = None) -> None:

@@ -1,7 +1,7 @@
 """Responses in OpenAI's format, complete or as server-sent events.
 
-Events are assembled from bytes that are the same for a whole answer and the JSON-encoded text. This
-is ten times faster than encoding a whole object for each event.
+The text events of an answer differ only in their text. The bytes around the text are therefore
+encoded once. This is ten times faster than encoding a whole object for each event.
 """
 
 from __future__ import annotations

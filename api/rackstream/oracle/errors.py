@@ -17,7 +17,7 @@ class Backdated(InvalidInput):
 
 
 class NothingToState(NotFound):
-    """A lease statement is impossible: its first hour has no final measurement here."""
+    """This reporter has no final measurement for the first hour of a requested lease statement."""
 
     code = "nothing-to-state"
 

@@ -94,7 +94,7 @@ class AgreementStore:
         self._database = database
 
     async def promise(self, promised: PromisedRoot, at_ms: int) -> None:
-        """Store a commitment to sign and its proposal; no effect if it exists or is signed."""
+        """Store a commitment to sign a root, with its proposal. Repeating it has no effect."""
         async with self._database.writing() as connection:
             await _keep_proposal(connection, promised, at_ms)
             await connection.execute(_PROMISE, {**_key(promised), "signed_at_ms": at_ms})

@@ -1,8 +1,8 @@
 """Signs a cluster's hourly reports and packs a day of them into one transaction.
 
-The oracle counts each hour in order, so years take tens of thousands of reports. A transaction
-costs more time than the report in it. A day's reports are therefore sent by the constructor of an
-empty contract, which passes each of them to the oracle.
+The oracle needs every hour in order, so simulating years takes tens of thousands of reports. A
+transaction's overhead takes longer than processing one report. So one transaction deploys an empty
+contract, whose constructor passes a whole day's reports to the oracle.
 """
 
 from __future__ import annotations

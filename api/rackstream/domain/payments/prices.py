@@ -70,7 +70,7 @@ class Price:
         return -(-(input_tokens * self.input + output_tokens * self.output) // MILLION)
 
     def with_cached_down(self, input_tokens: int, cached_tokens: int, cached_price: int) -> Price:
-        """Blend the cached price into the input price, by the share of cached tokens."""
+        """Return a price whose input rate is the average over cached and uncached tokens."""
         if not cached_tokens:
             return self
         total = (input_tokens - cached_tokens) * self.input + cached_tokens * cached_price

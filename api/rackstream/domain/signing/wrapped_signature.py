@@ -1,7 +1,7 @@
 """Signatures of contract accounts that may not be deployed yet (ERC-6492).
 
-A wallet wraps such a signature: the ABI encoding of factory, calldata and signature, followed by a
-fixed word. The factory deploys the account when it is called with that calldata.
+A wrapped signature is the ABI encoding of (factory, calldata, signature), followed by a fixed
+32-byte suffix. Calling the factory with that calldata deploys the account.
 """
 
 from __future__ import annotations

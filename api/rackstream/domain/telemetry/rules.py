@@ -72,7 +72,7 @@ class RuleDifference(NamedTuple):
 class RuleSchedule:
     """Maps each version of the rules to the epoch in which it takes effect (None: not scheduled).
 
-    Raises Incoherent unless version 1 starts with epoch 0 and each version after the previous one.
+    Raises Incoherent unless version 1 starts at epoch 0 and the start epochs strictly increase.
     """
 
     first_epochs: Mapping[int, Epoch | None]

@@ -80,10 +80,10 @@ class Sale:
         number: The newest auction's number; 0 if there was none.
         lot: None unless an auction is running.
         bids: The newest auction's bids, the highest first.
-        division: The split of the price paid, or of the leading bid if the auction closed now.
+        division: How the price was split, or how the leading bid would be split if it won now.
         defaulted: The loans in default, by rank.
         refundable_usd6: The amounts that bidders can withdraw.
-        appraisal: None unless an auction is running, or a default allows one.
+        appraisal: Set only if an auction is running or a loan default allows one.
     """
 
     cluster_id: ClusterId
@@ -106,7 +106,7 @@ class Sale:
 
     @property
     def is_below_floor(self) -> bool:
-        """Whether an auction is running whose leading bid cannot buy the cluster."""
+        """Whether an auction is running and its leading bid is below the floor price."""
         return self.lot is not None and self.lot.bid_usd6 < self.floor_usd6
 
     def stage(self, now: int) -> Stage:

@@ -36,9 +36,9 @@ def read(path: Path) -> list[tuple[str, str]]:
 def outstanding(pairs: Sequence[tuple[str, str]], gpus: GpuSet) -> list[tuple[str, str]]:
     """Return the GPU replacements that the manifest does not reflect yet.
 
-    A GPU can be replaced several times, and a repaired one can return in another place. So the
-    longest prefix of the list that agrees with the manifest counts as done. A later pair is done if
-    only its new GPU is in the manifest, and no other later pair names either GPU.
+    A GPU can be replaced several times, and a repaired GPU can return. So pairs are judged
+    together: the longest prefix of `pairs` that matches the manifest is done. A remaining pair is
+    done if the manifest has only its new GPU, and no other remaining pair names either GPU.
     """
 
     def is_listed(uuid: str) -> bool:

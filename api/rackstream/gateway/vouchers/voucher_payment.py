@@ -118,7 +118,7 @@ class VoucherPayment:
         )
 
     def _sign_voucher(self, signer: Signer) -> None:
-        """Sign a voucher for the channel's spending, plus what voucher-paid requests still hold."""
+        """Sign a voucher for the channel's spending plus the funds reserved by voucher requests."""
         channel = self._channel
         needed = channel.spent_usd6 + channel.held_by_vouchers_usd6
         if needed > channel.promised_usd6:

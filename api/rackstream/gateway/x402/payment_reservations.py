@@ -1,10 +1,10 @@
 """Reserves payments of the scheme `exact` for requests, and records their use afterwards.
 
 1. A payment is reserved for one request at a time, and only if its payer's balance covers all of
-   its payments that are not settled yet.
-2. Every reservation is released at the end. A payment that was never ordered is forgotten, and can
-   be used again. If it was settled before its usage was known, the usage is recorded now: the
-   receipt's charge, or nothing if nothing was sent.
+   that payer's unsettled payments.
+2. The reservation is released when the request ends. If settlement was never requested, the payment
+   is deleted and can be used again. If the payment was settled in advance, its usage is recorded
+   now: the receipt's charge, or 0 if the customer got no output.
 3. A write that fails is retried. After a crash, all reservations of the last process are released.
 """
 

@@ -121,14 +121,14 @@ async def get_challenge(
     openapi_extra=request_body({"type": "object"}),
 )
 async def post_proof(request: Request) -> ProofReceipt:
-    """The reporter answers after it has verified the proof and stored it durably. A bad report
-    leaves its GPU unproven; the others count. `domain/attestation/proofs.py` has the format.
+    """Verifies a proof and stores it durably before responding. If a chip's report is invalid,
+    only that GPU stays unproven. `domain/attestation/proofs.py` has the format.
 
     | status | `code` | cause |
     |---|---|---|
-    | 403 | `wrong-agent` | none of its GPUs is in service under this agent |
+    | 403 | `wrong-agent` | none of the proof's GPUs is in service under this agent |
     | 413 | `oversized` | more than 64 reports or 1 MiB |
-    | 422 | `too-few-challenges` | at most a third of the hour's reporters signed them |
+    | 422 | `too-few-challenges` | at most a third of the hour's reporters signed the challenges |
     | 422 | `backdated` | the hour is reported, or ended more than two hours ago |
     | 422 | `incoherent` | the cluster is not attested or not measured in this hour |
     | 429 | `overloaded` | a GPU is in eight proofs of this hour, or too many proofs wait |

@@ -42,7 +42,7 @@ _MAX_KEPT: Final = 256
 _PARALLEL_DOWNLOADS: Final = 8
 
 _Key = tuple[ClusterId, Epoch, frozenset[Digest], int]
-"""A cache key. It includes the GPU count, which changes if a manifest treated as lost arrives."""
+"""A cache key. It includes the GPU count, which changes if a manifest arrives late."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class ListedEvidence:
     async def inventory(
         self, clusters: Collection[ClusterId], epoch: Epoch
     ) -> dict[ClusterId, list[Digest]]:
-        """List by cluster the batches from which this reporter would compute the epoch."""
+        """List, by cluster, the ids of the batches that this reporter holds for the epoch."""
         start_ms, end_ms = epoch_window_ms(epoch)
         held: dict[ClusterId, list[Digest]] = {cluster_id: [] for cluster_id in clusters}
         for batch in await self.store.list_window(clusters, start_ms - LOOKBACK_MS, end_ms):

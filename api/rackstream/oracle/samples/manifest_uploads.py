@@ -1,7 +1,6 @@
-"""Collects the verified pages of manifests until one is complete.
+"""Collects the verified pages of a manifest until the manifest is complete.
 
-The pages are in memory. After a restart the last page does not complete the upload, and the sender
-begins again.
+Pages are kept only in memory. After a restart, the sender must upload all pages again.
 """
 
 from __future__ import annotations

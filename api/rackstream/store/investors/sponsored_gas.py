@@ -19,8 +19,8 @@ from rackstream.store.tables.admissions import gas_charges, gas_tickets
 _TICKET_SECONDS: Final = 1_800
 
 _WALLETS_A_VISITOR: Final = 3
-"""One IP address may spend this many wallets' daily budgets. Requests are unsigned, so without a
-limit one visitor could use up every wallet's budget."""
+"""One IP address may spend at most this multiple of a wallet's daily budget. Requests are unsigned,
+so without this limit one visitor could use up every wallet's budget."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -69,7 +69,7 @@ class ProofStore:
 
         Args:
             body: Its JSON, compressed with zstd.
-            spec_epoch: The first epoch of the specification that it was judged by.
+            spec_epoch: The first epoch of the cluster specification used to verify the proof.
             chips: The newly certified chips, by `chain_digest`.
         """
         claims = claims_in([proof])
@@ -152,8 +152,8 @@ class ProofStore:
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
-        """Return three counts: the epoch's proofs by shard, all claims up to it, and all
-        manifests."""
+        """Count the cluster's proofs in `epoch` by shard. Also count, across all clusters, the chip
+        claims up to `epoch` and the manifests."""
         by_shard = await self._database.fetch(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",

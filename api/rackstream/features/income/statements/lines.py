@@ -15,11 +15,11 @@ EPOCH: Final = date(1970, 1, 1)
 
 @dataclass(frozen=True)
 class Line:
-    """One payable item of a statement: an amount earned in `days`, counted from 1970.
+    """One payable item of a statement: an amount earned during `days` (days since 1970).
 
     Attributes:
-        parts: References of lines that it includes, and whose payments are credited to it.
-        whole: The reference of a line that includes it.
+        parts: References of the lines that this line includes. Their payments count towards it.
+        whole: The reference of another line that includes this one.
         aliases: Other references under which it may have been paid.
     """
 

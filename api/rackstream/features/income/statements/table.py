@@ -51,7 +51,7 @@ class Choices:
     """The user's settings for facts that a table leaves open.
 
     Attributes:
-        days: The period of a row that states none. It ends with the row's date.
+        days: The length of a row's period, if the row has none. The period ends on the row's date.
         verdicts: Maps a cell's lower-case text to whether rows with that cell are income.
         adds_instalments: Whether rows with one reference are parts of one line.
     """
@@ -151,7 +151,7 @@ class TableReader:
         return found
 
     def _amounts(self, key: str, found: Sequence[Entry]) -> dict[int, int]:
-        """Parse a money column into amounts by row number. Invalid cells in ignored rows pass."""
+        """Parse a money column into amounts by row number. Ignored rows may have invalid cells."""
 
         def parsed(cells: list[tuple[int, str]]) -> dict[int, int]:
             layout, marks = self._rows.layout, {decimal_mark(text) for _, text in cells}

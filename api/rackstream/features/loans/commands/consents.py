@@ -167,8 +167,8 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
 async def request(run: Run, cluster_id: int, **changes: Any) -> None:
     """Request one change to an offered cluster. Your request counts as your consent.
 
-    Before contract release 0.4.0, open loans keep paying the old payee. Agreeing to a new payee
-    therefore also agrees to block further deposits to those loans.
+    Before contract release 0.4.0, open loans keep paying the old payee after a change of payee. If
+    you agree to a new payee, you therefore also agree to block further deposits to those loans.
     """
     await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
 

@@ -114,8 +114,8 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Plan to repay the last cents of the loan that `facility` refinanced, which ends the old
-    lenders' rights. The plan is empty if a dollar or more is owed, or `lender` lacks the money."""
+    """Plan to repay the last cents of the loan that `facility` refinanced. This ends the old
+    lenders' rights. The plan is empty if a dollar or more is owed, or `lender` cannot pay."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))
