@@ -1,4 +1,4 @@
-"""The exceptions that packages share. A package defines those that it alone uses.
+"""The exceptions that several packages share. Other exceptions are defined in their own package.
 
 Each error has a stable `code` for programs, the offending `value` and, if there is one, the
 violated `limit`. The message states all of them. Services map the direct subclasses of
@@ -58,7 +58,7 @@ class RackstreamError(Exception):
         self.limit = limit
 
     def __reduce__(self) -> tuple[object, ...]:
-        """Workers send errors pickled. The default would call `__init__` with the message alone."""
+        """Make errors picklable. By default, unpickling calls `__init__` with only the message."""
         return _without_init, (type(self), self.message), self.__dict__
 
 
@@ -85,8 +85,8 @@ class Malformed(InvalidInput):
 class MistypedAddress(Malformed):
     """The checksum of an address is wrong.
 
-    No message may show the address with a matching checksum: it would be the same wrong account,
-    and users would paste it back.
+    Messages must not show the address with a corrected checksum. Users would paste that address,
+    although it is still the wrong account.
     """
 
     ADVICE: ClassVar[str] = "Copy it again from its source"

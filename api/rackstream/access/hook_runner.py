@@ -4,8 +4,8 @@
 2. Take GPUs away from the leases that lose them.
 3. Open or update the others. A GPU is not handed out while another lease may still have it.
 
-A grant is written to disk before it is opened, and removed after it was closed, so that a killed
-process leaves nothing open for good. Failed calls are retried. A restart repeats every `open`.
+A grant is saved to disk before it is opened, and deleted only after it is closed. So a restarted
+process can close every open grant. Failed calls are retried. A restart repeats every `open`.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Has each GPU's chip sign a challenge once an hour, and sends the proofs to all reporters.
 
 1. Ask the reporters for their challenges. More than a third must answer.
-2. Collect the chips' answers to the nonce, and verify them.
-3. Sign them as proofs, write these to disk, and send them until each reporter has answered.
-4. Repeat after 1, 2, 4… minutes for the GPUs that are not confirmed by more than a third.
+2. Derive a nonce from the challenges, have the chips sign it, and verify their reports.
+3. Sign the reports as proofs, save the proofs, and send them until each reporter has answered.
+4. Repeat after 1, 2, 4… minutes for each GPU, until over a third of the reporters confirm it.
 
 Missing proofs of the last two hours are sent too, if still needed. No failure here stops sampling.
 """
@@ -141,10 +141,9 @@ class Prover:
                 await self._attempt(epoch, hour, wanted)
 
     async def before_sending(self) -> None:
-        """Delay a sample batch by a few seconds if the previous hour's proof has not been tried
-        yet.
+        """Delay a sample batch by a few seconds, until the previous hour's proof has been tried.
 
-        The next batch may declare that hour complete, and reporters then close it at once.
+        The batch may declare that hour complete, and reporters then close the hour at once.
         """
         with suppress(Unavailable):
             hour = self._hour(Epoch(epoch_at_ms(self.clock.now_ms()) - 1))
@@ -173,7 +172,7 @@ class Prover:
         return self._hours[epoch]
 
     def _unproven(self, hour: _Hour) -> dict[str, str]:
-        """The names of the GPUs that still need a proof, by their chips' device ids (PDIs)."""
+        """Map the chip id (PDI) of each GPU that still needs a proof to the GPU's name."""
         return {
             pdi: name
             for name in (self.names() if hour.is_needed else ())

@@ -20,8 +20,8 @@ _STEP_BLOCKS: Final = 2_000
 """Progress is saved after this many blocks, so that a failure does not restart the reading."""
 
 _ALIGNED_BLOCKS: Final = 32
-"""After the first read, the cache ends at a block number that is a multiple of this. All followers
-then check the same header for reorganisations, so a server fetches it only once."""
+"""After the first read, the cache ends at a block number that is a multiple of this. A server's
+event caches then all check the same block header for reorganisations, so it is fetched once."""
 
 
 class FollowedEvents:

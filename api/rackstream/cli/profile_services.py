@@ -1,4 +1,4 @@
-"""Lets `statement`, `audit` and `client`, which read the services' variables, use a profile."""
+"""Lets `statement`, `audit` and `client` use a profile in place of environment variables."""
 
 from __future__ import annotations
 

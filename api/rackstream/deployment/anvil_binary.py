@@ -11,11 +11,11 @@ from typing import Final
 from platformdirs import user_cache_path
 
 PACKAGE: Final = Path(__file__).with_name("anvil_package")
-"""The folder with the package file and lock from which npm installs Anvil."""
+"""The folder with `package.json` and `package-lock.json`, from which npm installs Anvil."""
 
 
 def find_anvil() -> bool:
-    """Return whether anvil is available. A copy in the user's cache folder is added to PATH."""
+    """Return whether anvil is available. If only the user's cache has it, add it to PATH."""
     if shutil.which("anvil") is not None:
         return True
     binary = binary_in(cache_folder())

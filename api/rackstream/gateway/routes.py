@@ -43,7 +43,7 @@ _ANSWERS: Final[dict[int | str, dict[str, Any]]] = {
 
 
 def _paid_body(endpoint: Endpoint) -> dict[str, Any]:
-    """Describe a paid endpoint's request for OpenAPI, and mark it as x402 for directories."""
+    """Describe a paid endpoint's request for OpenAPI, with the tag that x402 directories read."""
     example = example_request(endpoint, "rackstream-ngram")
     schema = {
         "type": "object",
@@ -150,7 +150,7 @@ async def get_models(request: Request) -> dict[str, Any]:
     `kind` is chat or embedding, and `contextLength` the shortest context of the model's servers;
     both are null while no server reports them.
     For a model with a statement, `reportedWeights` is the digest that the cluster's server reports.
-    No API key is needed. One that is given is checked, since programs test their key this way.
+    An API key is optional. If one is sent, it is checked, because clients test their keys here.
     """
     gateway = gateway_of(request)
     if key := api_key_of(request.headers):
@@ -177,8 +177,8 @@ _ModelName = Annotated[
 )
 async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:
     """Returns the model owner's signed statement about weights, licence, training data and
-    evaluations. The gateway has checked only the owner and the weights, against the
-    ModelRegistry."""
+    evaluations. The gateway checks the owner and the weights against the ModelRegistry contract. It
+    does not check the other claims."""
     gateway = gateway_of(request)
     if f"{model}/statement" in gateway.fleet.models:
         return _model(gateway, f"{model}/statement")
@@ -248,11 +248,11 @@ async def get_channel(
     ],
 ) -> dict[str, Any]:
     """Returns what a key has spent at this gateway, and what it can still spend. Amounts are
-    strings in 10⁻⁶ dollars. The next voucher must be for more than `promisedUsd6`. `signature` is
-    the newest voucher's, and proves that `spentUsd6` was authorised.
+    strings in 10⁻⁶ dollars. The next voucher must be for more than `promisedUsd6`. `signature`
+    comes from the newest voucher, and proves that `spentUsd6` was authorised.
 
-    `balanceUsd6` is the payer's balance after all charges here. `roomUsd6` is what this key can pay
-    now. If that is nothing, `refusal` says why.
+    `balanceUsd6` is the payer's balance after all charges at this gateway. `roomUsd6` is what this
+    key can pay now. If it is 0, `refusal` says why.
     """
     channel = await _channel(request, parse_address(payer, "payer"), parse_address(key, "key"))
     return _channel_json(gateway_of(request), channel)

@@ -89,8 +89,8 @@ class Config:
 
     `platform` is the URL or folder of the deployment record, or None if the user runs the platform.
     `services` maps each service to its settings. `weekly_cap_wei` limits gas refills; None disables
-    them. `own_cluster` is the cluster that the account issues, and `listed` has the GPUs that it
-    operates. A founder or a reporter has neither.
+    them. `own_cluster` is the cluster that the account issues, and `listed` has the GPUs that the
+    account operates. Both are None if the user only founds a platform or runs a reporter.
     """
 
     path: Path
@@ -121,7 +121,7 @@ class Config:
 
     @property
     def platform_file(self) -> str | None:
-        """The URL of the joined platform's published file, or None if `platform` is not one."""
+        """The URL of the joined platform's published file; None if `platform` is no such URL."""
         url = self.platform or ""
         return url if "://" in url and url.endswith(PATH) else None
 
@@ -209,7 +209,6 @@ def read(path: Path) -> Config:
 
 
 def variable_of(service: str, setting: str) -> str:
-    """Return the name of the environment variable that sets a service's setting."""
     settings = SERVICES[service].settings
     known = settings.model_fields.get(setting)
     if known is not None and isinstance(known.validation_alias, AliasChoices):

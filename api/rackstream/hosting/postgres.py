@@ -129,8 +129,8 @@ class Postgres:
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
         """Prepare a service's database for use with the key `account`.
 
-        If it belongs to an earlier key, `keeps_rows` transfers it. Otherwise it is renamed, so that
-        the service starts empty, and its new name is returned.
+        A database of an earlier key is transferred to `account` if `keeps_rows` is set. Otherwise
+        that database is renamed, so that the service starts empty, and the new name is returned.
         """
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None

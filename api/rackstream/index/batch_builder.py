@@ -38,7 +38,7 @@ _REPLAYED: Final = {
     "CapitalProceeds": {"CapitalClaimed"},
     "ShareMarket": {"Traded"},
 }
-"""By contract, the events that are replayed to derive state, and not only stored."""
+"""For each contract, the events that are replayed to derive state. Other events are only stored."""
 
 _OWNERS: Final = {
     "Transfer": ("from", "to"),

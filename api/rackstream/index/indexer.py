@@ -1,13 +1,13 @@
 """Copies the events of a deployment's contracts from the chain into the index.
 
 1. Find the newest final block: `depth` blocks below the newest one.
-2. If the chain now has another block at the position, find the newest stored block that it still
-   has. Delete everything after that block.
+2. If a reorganisation replaced the last indexed block (the position), find the newest stored block
+   that the chain still has. Delete everything after that block.
 3. Add contracts that are new in the deployment record.
-4. Contracts that became known later, such as a new cluster's share, are read from their first block
-   to the position, apart from the others.
+4. Let newly found contracts, such as a new cluster's share, catch up: read them separately, from
+   their first block to the position.
 5. Read all contracts together from the position to the final block, in ranges of a few thousand
-   events. Each range is one transaction, which also moves the position.
+   events. Each range is one database transaction, which also moves the position.
 
 A range is stored only if the chain had the same blocks before and after its events were read.
 """

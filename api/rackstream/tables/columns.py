@@ -28,9 +28,9 @@ class Column:
     Attributes:
         key: The column's name in a layout.
         names: Its usual names. The first that occurs exactly once in a header is used.
-        pattern: Matches part of a name instead. If set, `given` may also be a partial name.
+        pattern: Used instead of `names` to match part of a name. `given` may then be partial too.
         given: The name or position that the user gave, perhaps with a unit.
-        shows_currency: Whether a workbook's numbers keep the currency of their format.
+        shows_currency: Whether a spreadsheet number is read with its cell format's currency.
     """
 
     key: str
@@ -52,9 +52,9 @@ class Place:
     """The position of a column in a header.
 
     Attributes:
-        unit: "%" for `value (%)`; "" if there is none.
-        is_unit_given: Whether the unit is the user's, which replaces what the header says.
-        rank: 0 for the column's most usual name.
+        unit: The column's unit, such as "%" for `value (%)`; "" if there is none.
+        is_unit_given: Whether the user gave the unit, overriding the unit in the header.
+        rank: The index of the matched name in `Column.names`; 0 is the most usual name.
     """
 
     index: int
@@ -159,7 +159,8 @@ class HeaderCells:
 
 @lru_cache(maxsize=1_024)
 def name_and_unit(text: str) -> tuple[str, str]:
-    """Split `Value [%]` into `("value", "%")`. Names lose case, spaces, `_` and `-`."""
+    """Split `Value [%]` into `("value", "%")`. The name is lowercase, without spaces, `_` or
+    `-`."""
     name = text.strip()[:_MAX_NAME].translate(_BRACKETS)
     unit = ""
     if found := _UNIT.search(name):

@@ -1,4 +1,4 @@
-"""The metrics of NVIDIA's dcgm-exporter, all among its default counters:
+"""Reads these default metrics of NVIDIA's dcgm-exporter:
 
 - DCGM_FI_DEV_GPU_UTIL (utilisation in percent); if a GPU has none, DCGM_FI_PROF_GR_ENGINE_ACTIVE
   (0 to 1).
@@ -7,17 +7,17 @@
 - DCGM_FI_DEV_XID_ERRORS: the code of the last error, not a count. The exporter shows it until it is
   restarted, so restart the exporter after repairing a GPU.
 
-The metrics of `_VITALS` are mostly not among them; `docs/kubernetes/dcgm-counters.csv` has all.
+Most health metrics (`_VITALS`) are off by default. `docs/kubernetes/dcgm-counters.csv` adds them.
 
 The label UUID identifies a GPU (uuid with --use-old-namespace). In MIG mode, each instance of a GPU
 has its own lines with the label GPU_I_ID. DCGM does not measure DCGM_FI_DEV_GPU_UTIL of instances,
-but the exporter can show 0 for it. Only DCGM_FI_PROF_GR_ENGINE_ACTIVE counts there: the mean of the
-instances, weighted by their compute slices.
+but the exporter can show 0 for it. So MIG mode uses only DCGM_FI_PROF_GR_ENGINE_ACTIVE, averaged
+over the instances and weighted by their compute slices.
 
 The exporter repeats a line for each pod or job that uses a GPU. With --kubernetes-virtual-gpus, a
-pod's DCGM_FI_DEV_GPU_UTIL is only its own part, and the GPU's is in the line without a pod.
+pod's DCGM_FI_DEV_GPU_UTIL covers only that pod. The line without a pod has the GPU's total.
 
-An invalid or impossible value is reported and ignored. All other values count.
+An invalid or impossible value is reported and ignored. The remaining values are still used.
 """
 
 from __future__ import annotations

@@ -75,11 +75,11 @@ class ChipHistory:
         return {pdi: standing(listed, listings, epoch) for pdi, listed in by_chip.items()}
 
     async def listings(self, cluster_id: ClusterId, epoch: Epoch) -> Mapping[GpuId, Listing]:
-        """Return the epochs for which each of an attested cluster's GPUs has been listed without a
-        break. The result is empty if the cluster is not attested or not measured in `epoch`.
+        """Map each GPU to the unbroken range of epochs in which the cluster's manifests list it.
+        The result is empty if the cluster is not attested or not measured in `epoch`.
 
-        A manifest that nobody has is ignored. Withholding a manifest therefore neither releases
-        chips nor stops the reports of other clusters.
+        If nobody has a manifest, the previous listings stay in force. So withholding a manifest
+        neither frees chips for other clusters nor stops those clusters' reports.
         """
         cluster = await self._registry.cluster(cluster_id)
         if not 0 < cluster.first_epoch <= epoch <= (cluster.last_epoch or epoch):

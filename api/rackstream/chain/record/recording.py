@@ -1,7 +1,7 @@
-"""Adds new contracts to a deployment record, each before the next transaction.
+"""Adds each new contract to the deployment record before the next transaction is sent.
 
 `note_progress` stores the deployer's nonce before a contract is created. If the process is then
-killed, `recover` finds the contract through that nonce, so none is deployed twice.
+killed, `recover` finds the contract through that nonce, so no contract is deployed twice.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ async def add_created(
 
 
 def save(platform: Platform, deployment: Deployment) -> None:
-    """Replace the platform's record. Raises ConfigurationError if it is only a copy."""
+    """Replace the platform's record. Raises ConfigurationError if the record came from a URL."""
     deployments.save(platform.own_directory(), deployment)
     platform.deployment = deployment
 

@@ -119,8 +119,8 @@ class Anvil:
         Args:
             genesis_time: Time of the first block, in Unix seconds. If `state` has a checkpoint,
                 the clock continues from that instead.
-            confirmations: Blocks after which clients treat a block as final. So many empty blocks
-                are mined after a restart: anvil has no state from before the checkpoint.
+            confirmations: Blocks after which clients treat a block as final. A restart mines this
+                many empty blocks, because clients cannot read state from before the checkpoint.
         """
         self.port = port
         self.url = f"http://{HOST}:{port}"

@@ -1,7 +1,7 @@
 """Starts a local cluster's services: reporters, agents, keeper, gateway, model server, web pages.
 
-Each is a process with its own key. Reporters, keeper, gateway and web pages have a database each,
-and reporters a second key that pays for their transactions. All use the chain's time.
+Each service is a process, and no key is shared. A reporter has a second key that pays for its
+transactions. Reporters, keeper, gateway and web server have a database each. All use chain time.
 """
 
 from __future__ import annotations
@@ -88,10 +88,10 @@ class GatewayOptions:
     """Settings of the gateway and the model's server.
 
     Attributes:
-        upstream_port: Of the n-gram model's server; None if the fleet has other servers.
+        upstream_port: The port of the n-gram model's server; None if the fleet has other servers.
         fleet: The gateway's fleet file, with the operator's signed quote and the model's server.
-        confirmations: Blocks until a collection is final. It must exceed the blocks between two
-            checkpoints of the node, so that a restart cannot undo a final collection.
+        confirmations: Blocks until a collection of payments is final. Must exceed the blocks
+            between two node checkpoints, so that a restart cannot undo a final collection.
         collect_seconds: Time between two collections.
     """
 
@@ -124,7 +124,6 @@ class Endpoint:
 
 
 def database_name(account: Account) -> str:
-    """Return the name of the database of the service that uses this account."""
     return account.name.replace("-", "_")
 
 

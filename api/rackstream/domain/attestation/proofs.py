@@ -1,8 +1,8 @@
 """Challenges, and the proofs in which an agent sends its chips' answers.
 
 A challenge is a reporter's signature of an epoch. The nonce is a hash of more than a third of the
-reporters' challenges. One of these is honest and did not sign early, so nobody knew the nonce
-before the hour began.
+reporters' challenges. At least one of those reporters is honest and did not sign early, so nobody
+knew the nonce before the hour began. A proof looks like this:
 
     {"clusterId": 1, "agent": "0x…", "epoch": 480000, "challenges": ["0x…", …],
      "certificates": ["<DER in base64>", …], "signature": "0x…",

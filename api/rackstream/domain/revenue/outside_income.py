@@ -3,9 +3,9 @@
 | bytes | content                                       |
 |-------|-----------------------------------------------|
 | 4     | the letters `line`, with their highest bit set |
-| 2     | the first day that it covers, since 1970      |
+| 2     | the line's first day, in days since 1970      |
 | 2     | the number of days                            |
-| 24    | the start of keccak256 of its own reference   |
+| 24    | the start of keccak256(line's reference text) |
 
 The hash identifies the line, so a line whose days were changed is still recognised.
 """
@@ -19,7 +19,7 @@ from rackstream.domain.signing.hashing import keccak256
 MAX_DAY: Final = 2**16 - 1
 
 _MARK: Final = bytes(letter | 0x80 for letter in b"line")
-"""Marks a line's reference. No UTF-8 text begins with these bytes, so none is mistaken for it."""
+"""The prefix of a line's payment reference. It is invalid UTF-8, so no text reference has it."""
 
 
 def line_id(reference: str) -> bytes:

@@ -1,7 +1,7 @@
 """A payment trace: where the money of a request's payment is, and the steps that took it there.
 
-Amounts are exact fractions of 10⁻⁶ dollars. The parts add up to the amount paid: the request's
-charge for a voucher; the whole payment, including credits, for x402.
+Amounts are exact fractions of 10⁻⁶ dollars. With a voucher, the parts add up to the request's
+charge. With x402, they add up to the whole payment, including credits.
 """
 
 from __future__ import annotations
@@ -118,11 +118,11 @@ class Part:
     """A part of the payment, and where it is.
 
     Attributes:
-        who: The recipient of the royalty or credit, the tranche, or the holder whose shares earned
-            it.
+        who: The account that this part belongs to: a holder, a loan tranche, or the recipient of a
+            royalty or credit.
         payee: The account that a claim pays, if it is not the holder.
         is_assigned: Whether the holder assigned the income of these shares to the payee.
-        until: For streaming money, its end in stream time.
+        until: When a streaming part is fully paid, in Unix time minus the seconds without shares.
     """
 
     place: Place

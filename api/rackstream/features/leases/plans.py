@@ -166,7 +166,7 @@ async def plan_assignment(
     host: str | None = None,
 ) -> Plan:
     """Plan to assign GPUs to a lease from the next hour on. The login host stays the same unless
-    `host` is given. If there are too few GPUs, the plan's terms state the refund."""
+    `host` is given. If `gpu_ids` has fewer GPUs than were rented, the plan states the refund."""
     lease = (await read_book(platform)).lease(lease_id)
     if host is None:
         if not lease.placements:

@@ -125,7 +125,7 @@ def loans_answer(
     reading: LoansReading | None,
     calls: Sequence[PendingCall],
 ) -> LoansAnswer:
-    """Build the answer. `reading` is None for a cluster without a Vehicle."""
+    """Build the answer. `reading` is None if the cluster's shares were issued directly."""
     coverage = None if reading is None else reading.coverage
     return LoansAnswer(
         block=answer_block(block),

@@ -1,4 +1,4 @@
-"""Lists a wallet's notices: those of the clusters in which it has a stake, and its own."""
+"""Lists the notices about a wallet, and about the clusters in which the wallet has a stake."""
 
 from __future__ import annotations
 
@@ -166,8 +166,8 @@ class NoticePolls:
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
-    """Adjust vote notices for one holder: drop or downgrade those that need no more action. For
-    `pledged` clusters, add that shares used as collateral cannot vote."""
+    """Adjust vote notices for one holder: drop or downgrade those that need no more action. In the
+    `pledged` clusters, the holder's shares are collateral, so add a hint that they cannot vote."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:

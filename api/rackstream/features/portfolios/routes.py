@@ -94,8 +94,8 @@ async def get_purchase_page(
 
 @routes.wallet("/claim")
 async def get_claim(request: Request, address: str, clusters: str) -> Response:
-    """The next transaction that pays an account what it is owed in these clusters. Income is last,
-    because more of it is due as soon as it is claimed."""
+    """The next transaction that pays an account what it is owed in these clusters. Income is
+    claimed last: it accrues every second, so claiming it first would block the other payments."""
     site, owner = site_of(request), parse_address(address, "address")
     cluster_ids, reading = parse_clusters(clusters), await newest_block(site.platform)
     accounts = site.get(PortfolioReader).accounts
@@ -120,7 +120,7 @@ async def get_purchase(
     made: Annotated[int, Query(ge=0)],
     name: str = "",
 ) -> Response:
-    """The next transaction of a purchase across clusters, as its page showed it."""
+    """The next transaction of a purchase across clusters, for the trades that the page showed."""
     site, buyer = site_of(request), parse_address(address, "address")
     with typed():
         purchase = Purchase(buyer, parse_dollars(dollars, "The amount"), name=name)
@@ -163,8 +163,8 @@ async def get_positions(request: Request, address: AddressPath) -> Response:
 
 @routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "List an address's notices", 400)
 async def get_notices(request: Request, address: AddressPath) -> Response:
-    """Returns the warnings and deadlines for an address and its clusters, up to a minute old.
-    `/portfolio/{address}/notices.atom` and `.ics` serve them as a feed and a calendar."""
+    """Returns the warnings and deadlines for an address and its clusters, cached for up to a
+    minute. `/portfolio/{address}/notices.atom` and `.ics` serve them as a feed and a calendar."""
     polls = site_of(request).get(NoticePolls)
     account, notices = await polls.get(parse_address(address, "address"))
     return answer(request, notices_answer(account.block, notices))

@@ -1,4 +1,4 @@
-"""Sentences about admissions, limits, freezes and orders, and for their contracts' errors."""
+"""Messages that describe admissions, holding limits, freezes, legal orders and related reverts."""
 
 from __future__ import annotations
 

@@ -1,13 +1,12 @@
-"""Counts a request's tokens: checks the usage that the upstream reports against an upper bound.
+"""Counts a request's tokens, and caps the usage that the model server reports.
 
-Without a tokenizer, each token has at least one byte of text, and a chat template adds at most
-`MESSAGE_TOKENS` to a message. With a tokenizer, the bound is its own count, plus room for the
-upstream's template. The operator can declare a larger template, and tool calls have room for their
-markup. The customer does not pay for reported tokens above the bound.
+The customer does not pay for tokens above the cap. The cap is the tokenizer's count of the text or,
+without a tokenizer, one token per byte. It also allows for the chat template and for the markup of
+tool calls. The operator can declare a larger template.
 
-The upstream may report no usage, for example if a stream ends early. The tokens are then counted
-with the tokenizer, or else estimated lower than any tokenizer would count. For a long prompt, an
-earlier count by the upstream may be available instead.
+The server may report no usage, for example if a stream ends early. The tokens are then counted with
+the tokenizer, or else estimated lower than any tokenizer would count. If the server counted the
+prompt before the request was sent, that count is used for the input.
 """
 
 from __future__ import annotations
@@ -139,9 +138,9 @@ class Meter:
     """Counts the billable tokens of one answer, whole or streamed.
 
     The result never exceeds `max_usage`, which the payment covers. `counted_input` is the server's
-    own count of the prompt, if known. With `may_have_no_text`, the request may produce tokens
-    without text, so the text does not bound the output. `template_tokens` is the size of the
-    server's chat template, as declared by the operator.
+    own count of the prompt, if known. `template_tokens` is the size of the server's chat template,
+    as declared by the operator. Set `may_have_no_text` if the request can produce tokens without
+    text. The length of the text then does not cap the output tokens, unless there is a tokenizer.
     """
 
     __slots__ = (

@@ -4,8 +4,8 @@
 fails, is busy, or does not have the model. `UpstreamAnswered` means that the request itself is
 invalid, so no other server is tried.
 
-llama.cpp and Ollama answer 500 to many invalid requests. Such an error is the request's fault if
-the server then answers a probe, and fails the request again.
+llama.cpp and Ollama answer 500 to many invalid requests. After a 500, the client sends a valid
+probe, then repeats the request. If only the probe succeeds, the request counts as invalid.
 """
 
 from __future__ import annotations
@@ -84,9 +84,9 @@ class _Refused(UpstreamUnavailable):
 class Upstream:
     """One model server and its current state.
 
-    `slots` is its number of concurrent requests. `gpu_ids` is empty if its GPUs are unknown.
-    `active_at` is the event loop's time of its last output. `round_trip_ms` is its best response
-    time without inference, which measures its distance.
+    `slots` is how many requests it can serve at once. `gpu_ids` is empty if its GPUs are unknown.
+    `active_at` is the event loop's time of its last output. `round_trip_ms` is its fastest response
+    to a query without inference, and estimates the network latency.
     """
 
     url: str
@@ -250,8 +250,8 @@ class Upstreams:
     ) -> Answer:
         """Send a request and wait for the response headers, and for a stream's first event.
 
-        Servers send nothing of a whole answer before it is complete, so only a stream has time
-        limits here. `probe` gives the path and body of a request that a working server answers.
+        Only streams have a timeout here, because a server sends any other answer only when it is
+        complete. `probe` returns the path and body of a request that every working server accepts.
 
         Raises:
             UpstreamUnavailable: Another server may succeed.

@@ -1,9 +1,9 @@
-"""Hands out challenges, and accepts proofs: verifies, stores and then acknowledges them.
+"""Hands out challenges, and verifies, stores and acknowledges proofs. The checks of a proof:
 
 1. A proof has at most 1 MiB and 64 reports, and the agent that it names signed it.
 2. Its hour has begun, and is measured and attested in its cluster.
-3. It has reports of GPUs that are in service under its agent. Other reports are ignored.
-4. If it is already stored, the answer is the same as before.
+3. It has reports of GPUs that are in service and assigned to its agent. Other reports are ignored.
+4. If the proof is already stored, the earlier answer is returned.
 5. Its hour is not reported yet, and ended less than two hours ago.
 6. None of its GPUs is in eight proofs of this hour already.
 7. More than a third of the hour's reporters signed its challenges.
@@ -44,7 +44,7 @@ from rackstream.store.samples.proofs import ProofStore
 from rackstream.types import ClusterId, Epoch, Signature
 
 MAX_PROOFS_OF_GPU: Final = 8
-"""The maximum proofs for one GPU in an hour. An agent that keeps failing makes seven attempts."""
+"""The limit per GPU and hour. It leaves room for the seven attempts of a failing agent."""
 
 MAX_WAITING: Final = 256
 """The maximum proofs from agents that wait for an answer."""
@@ -68,7 +68,7 @@ class Runner(Protocol):
 
 
 class Need(NamedTuple):
-    """Whether a cluster needs proofs for an hour, and the period over which agents send them."""
+    """Whether a cluster needs proofs for an hour, and how long agents may stagger sending them."""
 
     is_needed: bool
     spread_ms: int

@@ -17,7 +17,7 @@ from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
 from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
 PARALLEL: Final = 4
-"""Clusters computed in parallel. More would block other users of the node and the database."""
+"""How many clusters are computed at once. More would monopolise the node and the database."""
 
 
 @dataclass(frozen=True, slots=True)

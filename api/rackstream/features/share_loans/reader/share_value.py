@@ -28,8 +28,8 @@ class ShareValue:
     """Measures of the value of one whole share, rounded down.
 
     Attributes:
-        last_trade: The newest trade of REAL_USD6 or more.
-        month_usd6: The income of 30 days at the rate that streams now.
+        last_trade: The newest trade that is large enough to set a price (REAL_USD6).
+        month_usd6: The share's income over 30 days, at the current payout rate.
         book_usd6: The book value; see `book_value_down`.
     """
 

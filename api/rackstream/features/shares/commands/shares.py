@@ -52,8 +52,8 @@ async def issue(
 ) -> None:
     """Issue shares to one admitted investor, or to a list of them.
 
-    Numbers are totals: shares that a wallet already received are subtracted. The same list can be
-    used again, also with new lines or higher numbers.
+    Each number is a wallet's total: only the shares that it has not yet received are issued. So you
+    can use the same list again, even with new lines or higher numbers.
     """
     from rackstream.features.shares import plans
     from rackstream.features.shares.allocations import read_allocations

@@ -93,7 +93,7 @@ class OutputItem:
         return events
 
     def write(self, text: str) -> list[Fields]:
-        """Add text and return its event. A custom tool's input is known only at the end."""
+        """Add text and return its delta event. A custom tool call has no delta before `end`."""
         self._texts.append(text)
         return [] if self.form is CUSTOM_CALL else [self._delta(text)]
 

@@ -1,6 +1,6 @@
 """Add what large clusters need: packed batches, blocks, the agents' progress and closed shards.
 
-Stored batches keep their JSON. The agents' rows are computed from them.
+Existing batches stay in JSON. Each agent's progress is computed from these batches.
 """
 
 from __future__ import annotations
