@@ -1,7 +1,6 @@
 """`rackstream income import`: each line is paid once."""
 
 from concurrent.futures import ThreadPoolExecutor
-from unittest.mock import AsyncMock
 
 import pytest
 from ape import chain
@@ -191,20 +190,25 @@ def test_import__node_drops_a_line_then_another_file__pays_no_line_twice(
     imported, books, operator, monkeypatch, is_killed, usd
 ):
     """C waits behind B, and is mined as soon as any transaction takes the nonce of B."""
-    send_raw, sent = ChainClient.send_raw, []
+    send_raw, sent, line_b = ChainClient.send_raw, [], pack_line("B", range(20_455, 20_456))
 
     async def dropping(client, raw):
-        if pack_line("B", range(20_455, 20_456)) in raw and not sent:
+        if line_b in raw and not sent:
             sent.append(raw)
         else:
             await send_raw(client, raw)
+
+    async def dying(_, client, step, tx_hash):
+        if line_b in step.data:
+            raise NotMined("killed")
+        return tx_hash
 
     books.scenario.system.stablecoin.approve(books.waterfall, 1_000 * USD, sender=operator)
     monkeypatch.setattr(ChainClient, "send_raw", dropping)
     monkeypatch.setattr(signer, "RESEND_SECONDS", 0)
     with monkeypatch.context() as first_run:
         if is_killed:
-            first_run.setattr(Signer, "_resend_if_lost", AsyncMock(side_effect=NotMined("killed")))
+            first_run.setattr(Signer, "_resend_if_lost", dying)
         imported("2026-01-01,1,A\n2026-01-02,20,B\n2026-01-03,300,C\n")
     imported("2026-01-03,300,C\n")
 
