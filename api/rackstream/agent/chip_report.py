@@ -1,6 +1,6 @@
 """Prints one GPU's attestation report as `nvattest` does: `python -m … UUID NONCE`.
 
-It is a process of its own because a call to a broken GPU can hang.
+The module runs in a separate process, because a call to a broken GPU can hang.
 """
 
 from __future__ import annotations

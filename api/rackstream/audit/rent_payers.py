@@ -1,7 +1,7 @@
-"""Finds who paid a cluster's rent. The waterfall only knows the Leases contract as its payer.
+"""Finds who paid a cluster's rent. The waterfall only sees the Leases contract as the payer.
 
-Rent counts when it is settled, and a fee when the lease is ended. Both were paid by the account
-that rented the lease, whoever holds it by then.
+Rent counts when it is settled. A fee for ending a lease counts when the lease is ended. Both are
+attributed to the account that first rented the lease, even if another account holds it now.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class RentPayersReader(EventReader):
         ]
 
     async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
-        """Return the lessees by lease id. Reads events backwards to the oldest lease."""
+        """Return the lessees by lease id. Reads backwards until the oldest lease in `earnings`."""
         oldest = min(event.fields["leaseId"] for event in earnings)
         lessees = {}
         async for rented in self._events_newest_first(

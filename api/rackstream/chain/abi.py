@@ -266,7 +266,7 @@ class Function:
 
     @cached_property
     def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
-        """A cached decoder for results with strings or arrays, which are slow and mostly repeat."""
+        """A cached decoder for results with strings or arrays: they decode slowly and repeat."""
         return lru_cache(_ANSWERS_KEPT)(
             lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
         )

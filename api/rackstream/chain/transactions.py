@@ -26,10 +26,10 @@ _FIELDS: Final = (
 
 
 class Refusal(StrEnum):
-    """The reason for which a node rejects a transaction.
+    """The reason why a node rejects a transaction.
 
-    REPLACEMENT_UNDERPRICED: the pool has another transaction with this nonce, and the new one does
-    not pay enough more. UNDERPRICED: the fee is too low for the pool.
+    REPLACEMENT_UNDERPRICED: the pool has another transaction with this nonce, and the new fee is
+    not high enough to replace it. UNDERPRICED: the fee is too low for the pool.
     """
 
     ALREADY_KNOWN = "already-known"

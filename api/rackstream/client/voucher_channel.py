@@ -5,14 +5,14 @@
 2. Each request has its own voucher, for at least 10⁻⁶ dollars more than the last one. A gateway
    accepts each amount once, as proof that this request is wanted. The first voucher promises
    `step_usd6` in advance, so that most requests need no second attempt.
-3. If the gateway needs more, it names the amount. The client signs that amount and another step, if
-   the offer is for the agreed chain, stablecoin, contract and gateway, and if it exceeds the last
-   promise by no more than this request's price. A larger excess would mean that the gateway served
-   requests without a voucher.
-4. If the gateway wants part of the amount locked, the client consents, for at most the limit and a
-   day. The locked money stays the payer's until it is promised and used.
-5. If several concurrent requests lack cover, each one raises the promise by its own price, so that
-   no request uses up the cover of another.
+3. If the gateway needs more, it names the amount. The client signs that amount plus `step_usd6`.
+   The offer must be for the agreed chain, stablecoin, contract and gateway. The named amount may
+   exceed the last promise by at most this request's price. A larger excess would mean that the
+   gateway served requests without a voucher.
+4. If the gateway asks to lock money, the client consents. A lock covers at most the limit, and
+   lasts at most a day. The locked money stays the payer's until it is promised and used.
+5. If the promise is too low for several concurrent requests, each one raises it by its own price,
+   so that no request uses up the money promised for another.
 
 A dishonest gateway can therefore take at most the limit. For each request that it does not serve,
 it can take at most one price and one step. Amounts are in 10⁻⁶ dollars.
@@ -54,8 +54,8 @@ from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 SCHEME: Final = "voucher"
 
 DEFAULT_STEP_USD6: Final = 50_000
-"""How much a voucher promises beyond the current need. A larger step saves retries, but a dishonest
-gateway could take it."""
+"""How much a voucher promises beyond the current need. A larger step saves retries, but lets a
+dishonest gateway take more."""
 
 _SPARE_USD6: Final = 1_000
 """A step stops this far below the limit, so that later vouchers can still be raised a little."""
@@ -198,13 +198,13 @@ class SignedVoucher:
 
 class VoucherChannel:
     """Signs the vouchers of one channel. Threads and tasks can share it. Another process needs its
-    own session key, because it does not know what this one has promised.
+    own session key, because processes do not know each other's promises.
 
     Args:
         limit_usd6: The most that is promised beyond what was spent when the channel was opened.
         step_usd6: The amount promised in advance.
         most_usd6: The most that one request may cost; by default, the limit.
-        known_spent_usd6: The amount that the caller knows to be spent; accepted without a voucher.
+        known_spent_usd6: The gateway may report charges up to this amount without proving them.
         clock: Used to limit locks to a day.
 
     Raises:
@@ -301,7 +301,7 @@ class VoucherChannel:
 
     def more(self, required: PaymentRequired, sent: SignedVoucher) -> SignedVoucher | None:
         """Sign a higher voucher after a 402 response; None if the gateway rejected the request for
-        another reason than the amount.
+        a reason other than the amount.
 
         Raises:
             OfferRefused: The offer differs from the terms, or demands more than the request's price
@@ -348,8 +348,7 @@ class VoucherChannel:
         return max(needed_usd6, min(needed_usd6 + self._step, self._cap - _SPARE_USD6))
 
     def _consent(self, offer: Offer, sent: SignedVoucher) -> Lock | None:
-        """Sign the lock that the offer asks for, capped at the spending limit. None if it asks
-        none."""
+        """Sign the requested lock, capped at the spending limit. None if no lock is requested."""
         asked = offer.extra.get("lock")
         if asked is None:
             return None

@@ -1,17 +1,17 @@
 """`rackstream apply`: sends the transactions that make the chain match `rackstream.toml`.
 
-1. Ask the model servers, so that a wrong name stops the command before it sends anything.
+1. Query the model servers, so that a wrong model name stops the command before the next steps.
 2. For a founder: deploy the contracts, and register the reporter.
 3. Register the cluster. Without the registrar's role, write the file for the registrar and stop.
 4. Schedule a change if the specification differs from the file.
-5. Become its operator, issue the shares, and go live.
+5. Become the cluster's operator, issue the shares, and go live.
 6. Sign the prices, and send the services coins for gas.
-7. Say what still differs from the file, such as a change in its notice period.
+7. Say what still differs from the file, such as a change that waits for its notice period.
 
 Steps 3 to 5 are for the issuer of a cluster. `parties.py` has the steps of the other parties.
 
-Each step reads the chain first, so the command can be interrupted and repeated. It keeps no state
-of its own but the cluster's id in the GPU manifest.
+Each step reads the chain first, so the command can be interrupted and repeated. Its only state is
+the cluster's id, which it stores in the GPU manifest.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
 
 def _keep_record(run: Run, config: Config) -> None:
-    """Save the downloaded deployment record, unless it drops a contract of the saved record."""
+    """Save the downloaded deployment record. Refuse one that drops a contract saved earlier."""
     if "://" not in (url := run.connection.deployments):
         return
     if deployments.path_of(config.records, config.chain_id).exists():
@@ -167,8 +167,8 @@ async def _register(run: Run, config: Config) -> int:
 async def _find(run: Run, config: Config) -> int | None:
     """Return the id of the owner's cluster, or None.
 
-    Match the GPUs that the cluster was first registered with, or else the manifest's id. The rest
-    of the file is ignored, so editing it never registers a second cluster.
+    Look for a cluster first registered with the manifest's GPUs, then for the manifest's cluster
+    id. Other settings are ignored, so editing them never registers a second cluster.
     """
     platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
     registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)

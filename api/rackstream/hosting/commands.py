@@ -225,8 +225,8 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
 def status(path: Path, is_json: bool) -> None:
     """Show this machine's services, node, gas, reports, sales, disk and backup.
 
-    Each problem comes with its remedy. Exits with status 1 if there is one. For the contracts, see
-    `rackstream platform status`.
+    Each problem comes with its remedy. Exits with status 1 if there is a problem. For the
+    contracts, see `rackstream platform status`.
     """
     import asyncio
     import json

@@ -235,7 +235,6 @@ class ServiceSettings(FollowerSettings, KeySettings):
 
     @property
     def max_fee_per_gas(self) -> int:
-        """The highest fee per gas, in wei."""
         return self.max_fee_gwei * 10**9
 
     @property

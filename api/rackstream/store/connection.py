@@ -64,9 +64,9 @@ _SERVER_IS_FULL: Final = ("too many", "connection slots")
 class Timeouts:
     """Timeouts for a server or client that stops responding.
 
-    The client waits `answer_seconds` for a new connection (libpq waits at least 2 s). It waits as
-    long for an answer before it checks whether the server is still working. The server ends a
-    session that holds locks and is silent for `session_seconds`.
+    The client waits `answer_seconds` for a new connection (libpq waits at least 2 s). After
+    `answer_seconds` without an answer, the client checks whether the server is still working. The
+    server ends a session that holds locks and is silent for `session_seconds`.
     """
 
     answer_seconds: float = 5.0

@@ -134,16 +134,16 @@ def parse_amounts(
 ) -> list[int]:
     """Parse a column's cells, given with their rows, into millionths (see `parse_amount`).
 
-    The layout or the column decides which mark is decimal: 1000,5 and 1.500.000 show that it is
-    the comma. Without such a number, 1,234 is ambiguous, and so is 1.234 unless commas separate
-    the cells.
+    The decimal mark comes from `layout`, or is inferred from the cells: 1000,5 and 1.500.000 both
+    imply a decimal comma. If the mark is unknown, 1,234 is ambiguous. So is 1.234, unless the file
+    is comma-separated.
 
     Args:
         max_amount: The largest plausible amount. With a maximum of 1000, `8,512` means 8.512.
         is_rounded_to_nearest: Whether more than six decimals are rounded rather than refused.
 
     Raises:
-        Malformed: Names the row.
+        Malformed: A cell is invalid or ambiguous. The message names its row.
         TableRefused: The column has both decimal points and decimal commas.
     """
     cells = [(row, plain_text(text)) for row, text in cells]

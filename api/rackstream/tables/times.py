@@ -102,9 +102,9 @@ class AmbiguousTime(TableRefused):
 class TimeColumn:
     """Parses a column's times as microseconds since 1970. Times without a zone are in UTC.
 
-    The first number sets the unit for the column. Dates such as 11/12/2023 need the layout, or an
-    earlier row that shows their order. A number such as 1,020 without a unit is ambiguous too,
-    except in comma-separated files, where the decimal mark is the point.
+    The first number sets the unit for the column. A date such as 11/12/2023 is ambiguous unless
+    `layout` or an earlier row gives the day-month order. A number such as 1,020 without a unit is
+    ambiguous until the decimal mark is known. In comma-separated files, that mark is the point.
     """
 
     def __init__(
@@ -219,7 +219,8 @@ class TimedRows:
     """Parses each row's time, and yields (row number, Unix microseconds, cells).
 
     The first column must be `time`, and the second may be DATE. The format is inferred from the
-    first rows. Summary rows are skipped. Times with a separate, non-UTC zone column are refused.
+    first rows. Summary rows are skipped. A time without an offset is refused if a separate zone
+    column names a zone other than UTC.
     """
 
     def __init__(self, rows: Rows) -> None:

@@ -27,8 +27,8 @@ NEWEST_PAYMENTS: Final = 10
 
 @dataclass(frozen=True)
 class ClusterHistory:
-    """A cluster's income up to `block`: the days with income, newest first, and a chart of the last
-    30 days. `hours` is None before the first final hour."""
+    """A cluster's income up to `block`. `days` lists the days with income, newest first. `chart`
+    shows the last 30 days. `hours` is None before the first final hour."""
 
     block: int
     days: Sequence[ClusterDay]
@@ -40,8 +40,8 @@ class ClusterHistory:
 
 @dataclass(frozen=True)
 class AccountHistory:
-    """An account's income in 10⁻⁶ dollars up to `block`: the days with income, newest first, a
-    chart of the last 30 days, and its newest payments."""
+    """An account's income in 10⁻⁶ dollars up to `block`. It contains the days with income (newest
+    first), a chart of the last 30 days, and the account's newest payments."""
 
     block: int
     days: Sequence[tuple[date, int]]

@@ -48,7 +48,7 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True)
 class ReportedHour:
-    """Names the batches behind a cluster's reported hour: by id, or by shard root since rules 3."""
+    """A reported hour's batches, identified by id or, from rules version 3 on, by shard root."""
 
     batch_ids: Sequence[Digest]
     sample_root: Digest
@@ -141,8 +141,8 @@ class SampleSource:
         return await self._document(gpus_name(root), path, fault_of)
 
     async def from_archive(self, read: Callable[[Archive], Awaitable[_Result]]) -> _Result:
-        """Call `read` on the archive, with retries. Raises NotFound if it fails. After a minute of
-        failures, the archive is never tried again."""
+        """Call `read` on the archive, with retries. Raises NotFound if the read fails. Once the
+        retries have run out (after a minute), all later calls fail at once."""
         assert self.archive is not None
         pauses = iter(_ARCHIVE_PAUSES)
         while not self._archive_failure:

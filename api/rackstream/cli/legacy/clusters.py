@@ -65,7 +65,7 @@ async def schedule_spec(
 @commands.document_option
 @click.option("--end", "is_over", is_flag=True, help="End the relation with the next hour.")
 async def relate(run: Run, since: int | None, is_over: bool, **options: Any) -> None:
-    """Declare that a customer is related to a cluster's issuer or operator, or end that."""
+    """Declare or end a customer's relation to a cluster's issuer or operator."""
     if not is_over:
         await commands.add_related_party.call(run, since=since, **options)
     elif since is None:

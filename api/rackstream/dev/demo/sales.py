@@ -41,10 +41,10 @@ class PaymentTotals:
 
     Attributes:
         repeats: Number of requests that were sent again.
-        cut_off_usd6: Charges for answers that a dying process interrupted. Such requests were sent
-            again; without any, additional charges are an error.
-        taken_usd6: Collected, or settled and used.
-        batches: Number of batches in which that was done.
+        cut_off_usd6: Charges for answers that a dying process interrupted. Always 0 if `repeats` is
+            0, so that any extra charge then fails the check.
+        taken_usd6: The amount collected from vouchers, or paid by x402 and used.
+        batches: Number of batches that collected or settled the payments.
     """
 
     requests: int
@@ -75,8 +75,6 @@ class PaymentTotals:
 
 @dataclass(frozen=True)
 class Sales:
-    """All inference requests and their payments."""
-
     opened: LocalCluster
     plan: RequestPlan
     bills: Sequence[Bill]

@@ -1,8 +1,8 @@
 """Attributes a share's income stream to its holders, in exact fractions, from the share's events.
 
-A funding streams evenly from its arrival to its end. The income of each second is divided among the
-holders at that second in proportion to their shares, or goes to the payee if they assigned the
-income of some shares. The stream's clock stands still while there are no shares. Nothing is rounded
+Each payment (a `Funding`) streams evenly from its arrival to its end. Each second's income is
+divided among that second's holders, in proportion to their shares. The income of assigned shares
+goes to their payee. The stream's clock stands still while there are no shares. Nothing is rounded
 here; the contract's own rounding is below one unit.
 """
 
@@ -22,7 +22,7 @@ NOBODY = Address("0x0000000000000000000000000000000000000000")
 class Earner(NamedTuple):
     """An account that earns income: a holder, or a payee to whom `owner` has assigned income.
 
-    After a lost wallet is replaced, an owner can be its own payee. It then has two accounts.
+    After a lost wallet is replaced, an owner can be its own payee, and so count as two earners.
     """
 
     owner: Address
@@ -54,8 +54,8 @@ class _Account:
 class StreamAttribution:
     """Computes which holders earned a traced payment, by replaying a share token's events.
 
-    Call `advance` with each event's Unix second before applying it. While no traced money is
-    streaming, that is needed only when the supply becomes zero or positive again.
+    Before applying an event, call `advance` with its Unix time. While no traced money is streaming,
+    only events that change the supply to or from zero need this call.
     """
 
     supply: int = 0
@@ -77,7 +77,7 @@ class StreamAttribution:
         return bool(self._fundings)
 
     def advance(self, to: int) -> None:
-        """Advance to the Unix second `to`."""
+        """Advance to Unix time `to`."""
         start = self.clock
         if self.supply == 0:
             if start < self._newest_end:
@@ -115,9 +115,8 @@ class StreamAttribution:
         self._settled(Earner(owner)).units -= units - before
 
     def recover(self, lost: Address, replacement: Address) -> None:
-        """Move all earned income, including that of assignments, from `lost` to `replacement`. The
-        events for shares and assignments precede this one.
-        """
+        """Move all earned income, including that of assignments, from `lost` to `replacement`.
+        Earlier events have already moved the shares and assignments."""
         for (owner, taker), (payee, _) in list(self._assigned.items()):
             if owner == lost:
                 self._hand_on(Earner(lost, payee), Earner(replacement, payee))

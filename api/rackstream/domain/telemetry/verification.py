@@ -1,8 +1,9 @@
 """Parses batches and verifies their signatures, which is most of a reporter's work on a batch. The
 functions are pure, so they can run in worker processes.
 
-Agents send canonical text whose samples share one time. A valid batch of that form is packed
-straight from its text. `parse_batch` reads all others, and is the only source of errors.
+Agents send batches as canonical text, with the same timestamp on every sample. A fast path packs
+such a batch straight from its text. Other or invalid batches go to `parse_batch`, which produces
+all errors.
 """
 
 from __future__ import annotations

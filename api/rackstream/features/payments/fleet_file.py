@@ -123,7 +123,7 @@ def _is_at(entry: Mapping[str, Any], url: str) -> bool:
 
 
 def put_statement(fleet: Path, signed: SignedModelStatement) -> None:
-    """Write a model owner's statement to the fleet file, in place of the earlier one."""
+    """Write a model owner's statement to the fleet file, replacing any for the same model."""
     content = _content(fleet)
     content["statements"] = [
         entry

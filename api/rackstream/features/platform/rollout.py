@@ -1,11 +1,11 @@
-"""Plans the deployment of a platform. Every command, the local system and the tests deploy with it.
+"""Plans the deployment of a platform. Commands, the local system and the tests all use this plan.
 
 1. Deploy the contracts that the record lacks. Each is recorded before the next transaction.
-2. Set the missing roles in one transaction: those of restricted functions, and their holders.
+2. In one transaction, restrict functions to their roles, and grant the roles to their holders.
 3. Hand the Authority over to its admin. A deployer that is not the admin keeps no role.
 
-Each plan follows from the record and the chain. An interrupted run can therefore be repeated, and a
-complete one sends nothing.
+Each plan follows from the record and the chain. An interrupted run can therefore be repeated.
+Repeating a complete run sends nothing.
 """
 
 from __future__ import annotations
@@ -81,8 +81,8 @@ def require_test_network(chain_id: int, advice: str) -> None:
 
 
 async def choose_stablecoin(platform: Platform, named: Address | None, test_dollar: bool) -> None:
-    """Validate the chosen stablecoin and set it in the deployment record. If there is none,
-    `deploy` creates a test dollar. Raises DeploymentError if the choice is not allowed."""
+    """Validate the chosen stablecoin and set it in the deployment record. If the record names no
+    stablecoin, `deploy` creates a test dollar. Raises DeploymentError for a forbidden choice."""
     deployment, chain_id = platform.deployment, platform.chain_id
     recorded = deployment.stablecoin
     if named is not None:
@@ -183,8 +183,8 @@ async def has_roles(platform: Platform) -> bool:
 async def notice_for_offering(platform: Platform, registrar: Address) -> Step | None:
     """Build the step that makes the registrar give notice before replacing an issuer.
 
-    An older platform needs it before its Offering is deployed. Otherwise the registrar could
-    replace a Vehicle before investors can react. Returns None if it is not needed.
+    An older platform needs this step before its Offering is deployed. Otherwise the registrar could
+    replace a Vehicle before investors can react. Returns None if the step is not needed.
     """
     if OFFERING not in missing_contracts(platform) or not await has_roles(platform):
         return None

@@ -34,8 +34,8 @@ PARALLEL: Final = 16
 
 @dataclass(frozen=True, slots=True)
 class ClusterProfile:
-    """The facts by which a portfolio groups and values a cluster. `book_usd6` is per share, and 0
-    after retirement. If the cluster has no operator, `operators` has its issuer."""
+    """The facts used to group and value a cluster in a portfolio. `book_usd6` is per share, and 0
+    after retirement. If the cluster has no operator, `operators` contains the issuer instead."""
 
     id: ClusterId
     operators: tuple[Address, ...]
@@ -55,7 +55,7 @@ class Exposure:
 
 @dataclass(frozen=True, slots=True)
 class Valuation:
-    """A portfolio at the second `at`. `holdings` has the book value of each cluster's shares."""
+    """A portfolio at Unix time `at`. `holdings` has the book value of its shares, by cluster."""
 
     holdings: Mapping[ClusterProfile, int]
     claimable_usd6: int
@@ -69,7 +69,8 @@ class Valuation:
 
     @property
     def concentration(self) -> dict[str, list[Exposure]]:
-        """The book value by operator, region and GPU model. A cluster counts for each operator."""
+        """The book value by operator, region and GPU model. A cluster with several operators counts
+        in full for each."""
         return {
             "Operator": self._by(lambda cluster: cluster.operators),
             "Region": self._by(lambda cluster: [cluster.region]),

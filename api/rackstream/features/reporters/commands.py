@@ -66,8 +66,8 @@ async def view_operator(run: Run, operator: Address | None) -> None:
 async def register(run: Run, key: Address, possession: str, bond: int | None) -> None:
     """Register a reporter's key with a bond, or replace the key.
 
-    A new key takes effect at once if the operator is in no set. Otherwise anybody can activate it a
-    day later: `rackstream reporter set activate`.
+    A new key takes effect at once if the operator is in no reporter set. Otherwise anybody can
+    activate the key a day later: `rackstream reporter set activate`.
     """
     from rackstream.domain.signing.codec import parse_hex
     from rackstream.features.reporters.plans import reporters
@@ -129,7 +129,7 @@ async def add_bond(run: Run, usd6: int, again: bool) -> None:
 
 @bonds.sends("leave", signer="the operator")
 async def leave(run: Run) -> None:
-    """Request your bond back. You can still lose it for another 14 days."""
+    """Request your bond back. It remains subject to penalties for another 14 days."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.leave(run.platform, run.address))
@@ -158,7 +158,7 @@ async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
     """Schedule the next set of reporters.
 
     OPERATORS are the accounts of registered operators, in the order in which their reporters
-    propose reports. Anybody can activate the set a day later, the first set at once.
+    propose reports. Anybody can activate the set a day later. The first set has no such delay.
     """
     from rackstream.features.reporters.plans import reporters
 

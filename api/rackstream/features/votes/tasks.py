@@ -3,7 +3,7 @@
 | task | due when |
 |---|---|
 | execute a proposal | the holders have accepted it |
-| execute a call | the holders have agreed and it is ready; only the buyer executes a sale |
+| execute a call | the holders have agreed and the call is ready (a sale is left to the buyer) |
 """
 
 from __future__ import annotations

@@ -68,7 +68,7 @@ def _own_signature(token: ReceiptsToken) -> bytes:
 
 def credential(headers: Mapping[str, str]) -> str:
     """The key or token in `x-api-key` or in `Authorization`; empty if there is none. Anthropic's
-    clients can send both headers, so a Rackstream key is preferred to another service's."""
+    clients can send both headers. A value with a Rackstream prefix then takes precedence."""
     authorization = headers.get("authorization", "")
     is_bearer = authorization[: len(_BEARER)].lower() == _BEARER
     given = headers.get("x-api-key", ""), authorization[len(_BEARER) :].strip() if is_bearer else ""

@@ -73,14 +73,13 @@ class OutgoingLink(Link):
 
     @property
     def is_usable(self) -> bool:
-        """Whether the link accepts more requests."""
         return not self._is_stopping and not self.transport.is_closing()
 
     async def forward(self, partition: int, scope: Scope, body: bytes, send: Send) -> bool:
         """Forward a request, and relay its response for as long as the client is connected.
 
-        Returns False if the other process is not the owner. Raises ServerDisconnected if the
-        response is incomplete; the request may then have been served.
+        Returns False if the other process does not own the partition. Raises ServerDisconnected if
+        the response is incomplete; the request may then have been served.
         """
         number, reply, closed = next(self._numbers), _Reply(), scope[CLOSED]
         client = scope["client"][0] if scope.get("client") else "unknown"

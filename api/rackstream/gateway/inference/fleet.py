@@ -9,11 +9,11 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
                     "apiKeyFile": "/run/secrets/upstream"}],
      "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
-`models` maps the name that customers use to the server's own name. `templateTokens` is what the
-server may add to a prompt (`metering`). A server gets no requests while one of its `gpus` is leased
-(`lease_monitor`). Full servers are used only if all are full. Servers are ranked by:
+`models` maps the name that customers use to the server's own name. `templateTokens` is the maximum
+number of tokens that the server adds to a prompt. A server gets no requests while one of its `gpus`
+is leased. Full servers are used only if all are full. Servers are ranked by:
 
-1. no recent failure, on a cluster with current measurements and at least 95 % availability;
+1. reliability: the server has not failed recently, and its cluster is reliable (`ClusterHealth`);
 2. the maximum cost of the request there, plus 2 % for each 10 ms of round trip, up to 20 %;
 3. the share of the server's slots in use;
 4. the recent latency to the first byte.

@@ -3,15 +3,15 @@
 1. Read the oracle's events from the last indexed block to the newest one with enough confirmations.
 2. Read each report's figures and signatures from the calldata of its transaction.
 3. Mark disputed epochs as held, with the figures in dispute. A settlement replaces these figures.
-4. Write the reports, their epochs and the position in one database transaction. After blocks
-   without events, the position is only stored now and then.
-5. If another block is at the position, after a reorganisation, delete the index and start again.
-   A node that does not have the block is behind or refuses requests: wait.
-6. For a report that this reporter did not sign, ask the peers for its batches, download missing
-   batches and GPU manifests, and accept the answer if the report's root can be computed from it.
-7. If no peer has them, try the batches in the database, once with the figures computed from
-   them and once with the posted figures. Reporters that signed wrong figures do not disclose the
-   batches, but the proofs that refute these figures need them.
+4. Write the reports, their epochs and the position (the last indexed block) in one database
+   transaction. After blocks without events, the position is only stored now and then.
+5. If a reorganisation has replaced the block at the position, delete the index and start again.
+   If the node does not return that block, wait: the node is behind or refuses requests.
+6. If this reporter did not sign a report, ask the peers which batches the report used. Download
+   missing batches and GPU manifests. Accept the answer if it reproduces the report's root.
+7. Otherwise, try to reproduce the root from the batches in the database, both with recomputed and
+   with posted figures. Refuting wrong figures requires the batches, and reporters that signed
+   wrong figures do not disclose which batches they used.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Finds peers that use another version of the rules, now or after a planned switch-over.
 
-Every 15 seconds it requests each peer's schedule (`rules` at `/readyz`). A difference in the epoch
-that is being reported, or in a later one, is logged, and shown in the metrics until it is resolved.
+Every 15 seconds it requests each peer's schedule (`rules` at `/readyz`). It compares the epoch
+being reported and all later ones. A difference is logged, and stays in the metrics until resolved.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Forecasts for how many days an account can pay for its service's transactions.
 
-1. A day costs as much as the last day, or as an average day of the last week if that is more.
-2. If the service has sent nothing before the last day, it costs at least what is planned.
-3. Gas is priced as of now, and so is the data that chains of the OP stack publish on L1. The
-   service never pays more for gas than its limit, and no more in a day than its budget.
+1. The daily cost is that of the last 24 hours, or the last week's daily average if that is higher.
+2. If the rest of that week had no transactions, the daily cost is at least that of a `PlannedDay`.
+3. Current prices apply, both to gas and to the data that OP Stack chains publish on L1. The gas
+   price is capped at the service's fee limit, and the daily cost at the service's daily budget.
 """
 
 from __future__ import annotations
@@ -38,15 +38,15 @@ _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
-"""A service is not ready if its balance lasts for fewer days. The margin is needed because nodes
-require a balance above a transaction's actual cost."""
+"""A service is not ready if its balance lasts fewer days than this. The limit is above zero because
+nodes require a balance above a transaction's actual cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0
 _EMPTY_SECONDS: Final = 5.0
 
 _SIGNATURE_BYTES: Final = 67
-"""The size of a signature in RLP. The L1 fee is queried for an unsigned transaction."""
+"""The size of a signature in RLP. It is cut off, because the L1 fee query takes unsigned data."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ async def register(
 async def change_key(
     platform: Platform, operator: Address, key: Address, possession: bytes
 ) -> Plan:
-    """Plan to replace a reporter's key. If it is in a reporter set, the change is delayed."""
+    """Plan to replace a reporter's key. The change is delayed if the reporter is in a set."""
     registry, entry = platform.contract("ReporterRegistry"), await read_operator(platform, operator)
     if key == (entry.next_key or entry.key):
         return Plan(note=f"The key {key} is already registered.")
