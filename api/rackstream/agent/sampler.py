@@ -1,8 +1,8 @@
 """Collects samples from the source and writes them to the outbox as signed batches.
 
-A batch is created when an epoch is over (reporters wait for it), when it is full, or when its
-samples have waited long enough. Its `throughMs` declares that no more samples up to that time will
-follow. If an epoch ends without samples, an empty batch declares this.
+A batch is created when it is full, when its samples have waited long enough, or when an epoch ends,
+because reporters then wait for it. A batch's `throughMs` declares that no more samples up to that
+time will follow. An epoch without samples therefore ends with an empty batch.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from rackstream.types import ClusterId
 _log = structlog.get_logger(__name__)
 
 MAX_PENDING_SAMPLES = 100_000
-"""Samples kept in memory while the disk cannot be written. Above this, sampling pauses, which
-counts as downtime."""
+"""The maximum number of samples kept in memory while the disk cannot be written. Above this,
+sampling pauses, which counts as downtime."""
 
 _FIRST_PAUSE_SECONDS = 0.25
 _LONGEST_PAUSE_SECONDS = 5.0
@@ -44,16 +44,16 @@ class Sampler:
     """Collects GPU samples, signs them in batches, and stores the batches in the outbox.
 
     Attributes:
-        source: Must continue after the outbox's last batch.
+        source: Yields the samples. It must start after the time of the outbox's last batch.
         domain: The EIP-712 domain of the signatures, from `agent_domain`.
         on_stored: Called after each stored batch.
         max_batch_samples: Maximum number of samples in a batch.
         flush_ms: Maximum time that samples wait for their batch, by the machine's clock.
         poll_ms: Pause between two iterations.
-        retention_ms: Batches that are in the outbox for longer expire.
+        retention_ms: Maximum time that a batch is kept in the outbox.
         exit_after_seconds: `run` ends after this time without a reading of any GPU.
-        exits_after_reading: Whether `run` ends even if GPUs were readable earlier. False for
-            exporters, because a new process would not know that an exporter is frozen.
+        exits_after_reading: Whether `exit_after_seconds` still applies once a GPU has been read.
+            False for metrics exporters: a new process would count a frozen exporter's GPUs as up.
     """
 
     source: Source
@@ -92,7 +92,7 @@ class Sampler:
         """Sample until cancelled. Temporary errors are logged and retried.
 
         Raises:
-            SourceUnavailable: No GPU could be read for a long time. A new process may find them.
+            SourceUnavailable: No GPU could be read for a long time. A restart may help.
             ConfigurationError: The source can never work on this machine.
         """
         failures = 0

@@ -117,14 +117,16 @@ class InvestorConsole:
     def buy(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
-        """Buy a number of shares, or for '$500', from the best offers. `price=` posts an offer."""
+        """Buy from the best offers. `amount` is in shares, or like '$500'. `price=` posts an
+        offer."""
         return self._signing(who).buy(cluster_id, **_shares_or_dollars(amount), **options)
 
     @_verb("sell(1, 100)")
     def sell(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
-        """Sell a number of shares, or for '$500', to the best offers. `price=` posts an offer."""
+        """Sell to the best offers. `amount` is in shares, or like '$500'. `price=` posts an
+        offer."""
         return self._signing(who).sell(cluster_id, **_shares_or_dollars(amount), **options)
 
     @_verb("subscribe(3, 100)")
@@ -217,7 +219,7 @@ class InvestorConsole:
 
     @_verb("trace('…', 'http://…')")
     def trace(self, receipt_id: str, gateway: str) -> object:
-        """Follow the dollars of one request, by its receipt id and gateway's URL."""
+        """Show where one request's payment went, given its receipt id and the gateway's URL."""
         return self._runner().read(payments.trace, receipt_id=receipt_id, url=gateway)
 
     # -- shares: amounts are in shares, as 250, 2.5 or "2.5" ---------------------------------------
@@ -235,7 +237,8 @@ class InvestorConsole:
         who: object = None,
         until: str | None = None,
     ) -> Order:
-        """Pledge your shares to a contract, until it releases them or until a UTC date."""
+        """Pledge your shares to a contract, until the contract releases them or until a UTC
+        date."""
         return self._order(
             who,
             pledges.create,
@@ -275,7 +278,7 @@ class InvestorConsole:
         amount: Amount | None = None,
         who: object = None,
     ) -> Order:
-        """As transfer agent, freeze a holder's shares: `amount`, or all and their income."""
+        """As transfer agent, freeze `amount` shares of a holder. Default: all shares and income."""
         return self._order(
             who,
             shares.create_freeze,

@@ -1,8 +1,8 @@
 """`rackstream serve`: runs and supervises the services in `rackstream.toml`.
 
 Each service is the process that `rackstream NAME` starts, with the file's settings as its
-environment variables. They share one PostgreSQL server. `serve` restarts those that die, prints
-what changes in `status`, refills their gas, rotates their logs, and switches to keys that are due.
+environment variables. The services share one PostgreSQL server. `serve` restarts dead services,
+refills their gas, rotates their logs and keys when due, and prints changes in their status.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ def _agent_set_up(config: Config) -> tuple[object, ...]:
 
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Stop all services but the agent during the block. `serve` then reloads the file."""
+    """Stop all services but the agent during the block. `serve` then reloads `rackstream.toml`."""
     with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
         yield
 
@@ -101,10 +101,10 @@ def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
 
 
 def systemd_unit(config: Config) -> str:
-    """Return a systemd unit that runs `serve` as this user.
+    """Return a systemd unit that runs `serve` as this user. systemd signals only `serve`, which
+    stops its services in order.
 
-    Also saves the shell's variables in a private file, because they can be secret. systemd signals
-    only the supervisor, which stops its services in order.
+    The services' environment variables can be secret, so they are saved in a private file.
     """
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)

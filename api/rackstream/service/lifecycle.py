@@ -1,7 +1,7 @@
 """A service's lifecycle: it starts once the database and the node are available, then runs its
 loops.
 
-1. One process holds the lock of its database, from its start to its end.
+1. The process locks the service's database while it runs, so no second process can use it.
 2. Starting is retried while the database or the node is unreachable.
 3. A loop that crashes is restarted after a growing pause. An unreachable or misbehaving node or
    database is not a crash: the loop waits and tries again.

@@ -3,8 +3,8 @@
 It is the default for the demo, tests and development. In production, use your own server; the rest
 of the code does not distinguish them.
 
-- The programs are those that the machine's packages have installed. Without them, or for data of
-  another major version, they come from a Python wheel.
+- It uses the PostgreSQL programs installed on the machine. If there are none, or the data has
+  another major version, it uses the programs in a Python wheel.
 - The server listens only on a Unix socket and trusts local connections.
 - Durability settings have PostgreSQL's defaults: a committed transaction survives a crash.
 - The server keeps running after the process that started it has ended, unless `stop` is called.

@@ -24,9 +24,9 @@ class Layout:
     """The user's instructions for reading a table (`--layout`). docs/files.md describes them.
 
     Attributes:
-        option: Where the user gives the layout, for error messages.
+        option: The name of the option that gave the layout, for error messages.
         text: The layout as it was given.
-        columns: The file's name of a column, by the reader's key for it.
+        columns: Maps a column key, such as `time`, to the column's name in the file.
         only: Pairs of a column and a value. Rows with another value are skipped.
         decimal_mark: "." or ",".
     """

@@ -1,7 +1,7 @@
-"""The built-in test account of the local chain, test dollars, and admission as an investor.
+"""Routes for the local chain's built-in test account, test dollars, and investor admission.
 
-These routes sign with keys of the public test mnemonic. The application has them only on the local
-chain, and they answer only its own pages.
+These routes sign with keys of the public test mnemonic. They exist only on the local chain, and
+answer only requests from this server's own pages.
 """
 
 from __future__ import annotations

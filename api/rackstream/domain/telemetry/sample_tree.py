@@ -10,11 +10,11 @@ The tree has four levels. Each is a standard Merkle tree over the roots of the l
 
 The contracts hash sorted pairs, so the concatenated proofs of the levels are an ordinary proof.
 
-Only canonical samples of registered GPUs are in the tree. Of two samples with the same GPU and
-time, the discarded one must stay out, or anybody could use it to refute true figures.
+The tree has only samples of registered GPUs, and at most one for each GPU and time. If it included
+a discarded duplicate, anybody could use that duplicate to refute true figures.
 
-A sample belongs to the node that its GPU is registered to in the epoch, even if a former agent
-signed it before the epoch.
+A sample belongs to the node that its GPU is registered to in the epoch. This also holds for a
+sample that the GPU's former agent signed before the epoch.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
 """Computes one shard's figures and Merkle root for an epoch, using numpy arrays.
 
 1. Keep the selected batches' samples of the shard's GPUs, in the epoch and the 300 s before it.
-2. Merge the GPUs of each regular node into one (`regular_nodes`).
+2. For speed, treat the GPUs of each regular node as one GPU (`regular_nodes` defines these nodes).
 3. Remove the samples of GPUs that are not admitted.
 4. Order the samples by GPU and time. Of two with the same GPU and time, keep the smaller leaf.
-5. Add up the time that they cover and the energy, as `figures.measure_gpu` does.
-6. Build the tree of `sample_tree`. A batch that is exactly one reading has that reading's root,
-   which its agent signed. Only other readings are hashed again.
+5. Add up the samples' covered time and energy, as `figures.measure_gpu` does.
+6. Build the tree of `sample_tree`. A reading is one node's samples at one time. If a batch holds
+   exactly one reading, its signed root is reused. Only the other readings are hashed again.
 
 Times are milliseconds since 300 s before the epoch.
 """
@@ -69,7 +69,7 @@ def close_shard(
 
     Args:
         gpus: The shard's GPUs in `epoch`.
-        draining_xids: Those of the epoch's rules.
+        draining_xids: The XIDs (GPU error codes) that count as downtime under the epoch's rules.
         selection: The batches to use; default: all.
         admitted: The GPUs whose samples count; default: all. The others are down.
     """

@@ -21,8 +21,8 @@ class Block(NamedTuple):
     """Many sample batches in compressed form. The module `blocks` describes the format.
 
     Attributes:
-        signatures: Empty if the block was read for a close, which does not need them.
-        id: Its row, if it is in the database.
+        signatures: Empty if the block was loaded to compute figures, which needs no signatures.
+        id: The id of its database row, if it is stored.
     """
 
     gpu_ids: bytes
@@ -57,12 +57,12 @@ class ClosedShard:
 
     Attributes:
         root: The root of its tree (see `sample_tree`); zero without samples.
-        periods: The sums of each five minutes. They add up to the epoch's sums.
+        periods: The sums for each five-minute period. They add up to the epoch's sums.
         node_roots: The roots of its nodes that have samples, concatenated.
-        batch_roots: The samples' roots of the batches that were used, concatenated. As a
-            `Selection`, they give the same result later, whatever else has arrived by then.
-        block_ids: Stored blocks of which all batches were used. `batch_roots` omits these.
-        available_ms: For each GPU in the roster's order, a little-endian uint32.
+        batch_roots: The sample roots of the used batches, concatenated. Selecting the same batches
+            (see `Selection`) reproduces this result, even after more batches have arrived.
+        block_ids: Stored blocks whose batches were all used. `batch_roots` omits those batches.
+        available_ms: Each GPU's available time as a little-endian uint32, in the roster's order.
         proof_ids: In an attested cluster, the proofs that decided which GPUs count, concatenated.
     """
 

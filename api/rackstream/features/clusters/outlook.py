@@ -97,8 +97,8 @@ class Basis(StrEnum):
 @dataclass(frozen=True)
 class Outlook:
     """A cluster's expected return, and the assumptions behind it. `outside_usd6` is the rent earned
-    outside the platform. `notes` name the figures' sources, and `warning` says why they are
-    unreliable."""
+    outside the platform. `notes` name the figures' sources. If the figures are unreliable,
+    `warning` says why."""
 
     deal: Deal
     assumed: Assumptions

@@ -1,7 +1,7 @@
 """Typed calls and structs of the Offering and of a cluster's Vehicle.
 
-They came with release 0.2.0. A deployment without an Offering has no offerings, and its clusters
-have no Vehicles. This module counts whole shares; other contracts count 10⁻⁶ shares.
+Both contracts exist since release 0.2.0. A deployment without an Offering has no offerings and no
+Vehicles. This module counts whole shares; other contracts count 10⁻⁶ shares.
 """
 
 from __future__ import annotations

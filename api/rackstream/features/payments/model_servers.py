@@ -10,8 +10,8 @@ OpenAI's protocol lists only the models' names. Each server reports the rest in 
 | llama.cpp | `/props`: `n_ctx` | `/props`: `total_slots` |
 | Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | - |
 
-Ollama also reports a model's kind and system prompt. Other servers are probed with one-token
-requests to find these. Ollama is never probed, because that would load every model.
+Ollama also reports a model's kind and system prompt. For other servers, one-token probe requests
+find the kind and the template's size. Ollama is never probed, because that would load every model.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Report:
     """The facts that a server reports about one model. Unreported ones are None.
 
     Attributes:
-        context_tokens: The most tokens of a prompt and its answer together.
+        context_tokens: The maximum number of tokens in a prompt and its answer together.
         trained_tokens: Ollama's upper limit for the context of a model that is not loaded yet.
         preamble_bytes: The size of the system prompt and messages in Ollama's Modelfile.
     """
@@ -81,7 +81,7 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Model:
-    """A model that a server offers. Customers use `name`: the server's name without its folders.
+    """A model that a server offers. Customers use `name`, a short form of `upstream_name`.
 
     `template_tokens` is an upper bound of the tokens that the server adds to a prompt.
     """

@@ -38,7 +38,7 @@ _HOUR_RANGE: Final = re.compile(r"(\d\d?) ?[-–\udc96] ?\d\d?")
 _TIGHT_RANGE: Final = re.compile(r"(?:^| )(\d\d?):(\d\d)-(\d\d?):(\d\d)$")
 _ZONE_NAME: Final = re.compile(r" \(([A-Z/]+)\)$| ([A-Z]{1,3}[DSEP]T)$")
 _ABOUT_TIMES: Final = re.compile(r"(?!.*(?<![+\d-])\d\d?:\d\d).*(?:times|hours|time ?zone)", re.I)
-"""Matches a title that describes the table's times, and not the time of its creation."""
+"""Matches a title that describes the table's times, but not one that says when it was created."""
 _MIDNIGHT: Final = re.compile(r"(?<![^ T])(?:0?0:00(?::00)?(?![:\d])|12:00(?::00)? ?AM)", re.I)
 _LATE: Final = re.compile(r"(?<![^ T])(?:2[34]:\d\d|11:\d\d(?::\d\d)? ?PM)", re.IGNORECASE)
 _NOT_MIDNIGHT: Final = re.compile(r"[ T](?!0?0:00|12:00(?::00)? ?AM)\d\d?:\d\d")
@@ -247,10 +247,11 @@ class PriceTimes:
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
-        """Map a day's hour numbers to Unix times if the clocks change that day; else return {}.
+        """Map a day's hour numbers to Unix times. Returns {} unless the clocks change that day and
+        no hour is missing.
 
-        The day must be complete. Suppliers number its hours in several ways, but the numbers rise
-        with time. Only a repeated hour numbered 25 is placed by the position of its rows.
+        Suppliers number such a day in several ways, so only the numbers' order is used. The
+        exception is a repeated hour numbered 25: the position of its rows gives its time.
         """
         if self._zone is None:
             return {}

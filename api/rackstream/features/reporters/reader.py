@@ -13,8 +13,8 @@ from rackstream.types import Address, Digest
 
 @dataclass(frozen=True, slots=True)
 class Operator:
-    """A reporter's operator. `key` is None unless it is registered. It may withdraw its bond from
-    `exit_at`."""
+    """A reporter's operator. `key` is None unless the reporter is registered. The operator may
+    withdraw its bond from `exit_at` on."""
 
     address: Address
     key: Address | None
@@ -68,7 +68,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """The outcome of a dispute. `counted` has the figures that count, without late energy."""
+    """A dispute's outcome. `counted` has the final figures, omitting energy reported too late."""
 
     counted: ClusterFigures
     is_by_arbiter: bool
@@ -76,8 +76,6 @@ class Settlement:
 
 @dataclass(frozen=True, slots=True)
 class Penalty:
-    """The penalty that a signer of wrong figures paid."""
-
     signer: Address
     amount_usd6: int
 

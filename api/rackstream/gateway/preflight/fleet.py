@@ -110,9 +110,8 @@ async def leases(
 async def quotes(
     fleet: Fleet, client: ChainClient, deployment: Deployment, now: int
 ) -> AsyncIterator[Finding]:
-    """Check that each quote is valid at the Unix time `now`, and that its model owner has
-    registered it.
-    """
+    """Check that each quote is valid at the Unix time `now`. If a quote names a model owner, also
+    check that this owner has registered the model."""
     models = ModelRegistry(client, deployment.address_of("ModelRegistry"))
     for signed in fleet.quotes:
         yield _quote(signed, now)
@@ -131,7 +130,7 @@ async def quotes(
 async def statements(
     fleet: Fleet, client: ChainClient, deployment: Deployment
 ) -> AsyncIterator[Finding]:
-    """Check that each statement about a model is by its registered owner."""
+    """Check that each statement about a model is signed by the model's registered owner."""
     models = ModelRegistry(client, deployment.address_of("ModelRegistry"))
     for name, signed in fleet.statements.items():
         try:

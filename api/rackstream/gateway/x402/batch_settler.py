@@ -2,16 +2,16 @@
 
 1. When the last batch is mined, the next one is formed, and stored before it is sent. It either
    settles the due payments for one cluster and model, or reports the usage of a batch that was
-   settled before its usage was known, once that is known for all of its payments.
+   settled in advance. Such a report waits until the usage of all the batch's payments is known.
 2. The batch is sent until it is mined, and again if a reorganisation removes its block. A request
-   that waits for one of its payments continues as soon as the settler's event includes it.
+   that waits for one of its payments continues once the settler contract's event lists the payment.
 3. Once the batch has enough confirmations, the outcome of each payment is recorded from these
-   events. Only then is its usage reported.
-4. If the settler skipped a payment, it was cancelled, it failed, or somebody else settled it. In
-   the last case it counts as paid. A payment also fails when it expires.
+   events. Only then is the usage of a batch that was settled in advance reported.
+4. The contract skips a payment that was cancelled, that fails, or that somebody else settled. In
+   the last case the payment counts as paid. A payment also fails when it expires.
 
 After a crash, the process continues with the stored batch. Sending a batch twice settles nothing
-twice: the stablecoin accepts an authorisation once.
+twice: the stablecoin accepts an authorisation only once.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ from rackstream.types import Address, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_PAYMENTS: Final = 50
-"""The most payments in a batch: about five million gas, which leaves enough for each payment."""
+"""The maximum payments in a batch. About five million gas is then enough for all of them."""
 
 NOT_MOVED: Final = "transaction_failed"
 CANCELLED: Final = "authorization_cancelled"
@@ -279,8 +279,9 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Close a batch that was never mined, if it has become unnecessary. Return whether it was
-        closed. This happens if its payments expired, or somebody else settled or allocated them."""
+        """Close an unmined batch that is no longer needed, and return whether it was closed. A
+        batch is not needed once its payments expired, or somebody else settled or allocated
+        them."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):

@@ -156,7 +156,6 @@ _CONNECTION: Final = ("profile", "rpc_url", "network", "deployments")
 
 
 def connection_options() -> list[click.Parameter]:
-    """The options for `choose_connection`."""
     return [
         click.Option(["--profile"], metavar="NAME", help="Default: the profile in use."),
         click.Option(["--rpc-url"], metavar="URL", help="A node, instead of the profile's."),

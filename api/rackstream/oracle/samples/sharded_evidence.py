@@ -1,13 +1,13 @@
-"""Evidence since version 3 of the rules: a proposal lists the roots of its shards.
+"""Compares reporters' samples by the shard roots in a proposal (since version 3 of the rules).
 
 Reporters exchange nothing else while their roots are equal. For a shard whose root differs:
 
 1. Ask the peer for the batches behind its root. A batch is named by the root of its samples.
 2. Download those that are missing here, in bulk, and validate them like batches from agents.
-3. A proposer closes the shard again, from all batches. A validator closes it from the proposer's
-   batches and from those that it received in time itself. If its root still differs, it refuses.
+3. A proposer recomputes the shard from all batches. A validator uses the proposer's batches and its
+   own batches that arrived in time. If the roots still differ, the validator refuses the proposal.
 
-In an attested cluster, the proofs of chips travel in the same way.
+In an attested cluster, reporters exchange the chips' proofs in the same way.
 """
 
 from __future__ import annotations
@@ -300,7 +300,6 @@ class ShardedEvidence:
 
 
 def _listed_roots(shards: Mapping[int, ShardSums]) -> dict[int, Digest]:
-    """The roots of the shards that have samples."""
     return {shard: sums.root for shard, sums in shards.items() if sums.root != ZERO_DIGEST}
 
 

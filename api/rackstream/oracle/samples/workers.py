@@ -1,7 +1,7 @@
 """Runs computations outside the event loop: small ones in a thread, large ones in processes.
 
-Work on arrays runs in threads at any size. It releases the interpreter's lock, and its input would
-take longer to copy to a process than to compute.
+Work on numpy arrays always runs in a thread. It releases the GIL, and copying its input to a
+process would take longer than the work itself.
 """
 
 from __future__ import annotations
@@ -73,15 +73,15 @@ class Workers:
 
 
 def _keep_freed_memory() -> None:
-    """Make glibc reuse freed memory, since new pages cost a fifth of the time to close a shard.
+    """Make glibc reuse freed memory. New pages otherwise take a fifth of a shard's computing time.
 
-    Freeing one block below 32 MiB makes glibc retain up to twice that much free memory.
+    After a block below 32 MiB is freed, glibc retains up to twice that block's size in free memory.
     """
     bytes(31 * 1024 * 1024)
 
 
 def _prepare() -> None:
-    """Lower a worker's priority, and make it exit with the reporter, even after a kill."""
+    """Lower a worker's priority, and make it exit with the reporter, even if that is killed."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     _keep_freed_memory()
     # Jobs make many objects, but hardly any cycles.

@@ -2,12 +2,12 @@
 
 Slow clients cannot hold a connection:
 
-1. A request, head and body, has to arrive within a time limit after the connection was made; a
-   later request on the same connection, after its first byte.
-2. A client that does not read is disconnected when nothing could be sent for that long.
+1. A whole request must arrive within a time limit. For the first request, the time starts when the
+   connection opens. For a later request, it starts at the request's first byte.
+2. A client that stops reading is disconnected once nothing could be sent for the same time limit.
 
-Such a client is disconnected without a response, which it would not read. For the application this
-is a normal disconnection: it charges what was sent until then.
+A slow client gets no error response, because it would not read one. The application sees a normal
+disconnection, and charges for what was sent until then.
 """
 
 from __future__ import annotations

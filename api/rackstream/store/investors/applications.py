@@ -23,8 +23,8 @@ if that cannot happen."""
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """An application for admission or test dollars, signed by `wallet`. `recipient` is the same
-    address, or the applicant's loan wallet. Approval fills in the attestation fields."""
+    """An application for admission or test dollars, signed by `wallet`. `recipient` is `wallet` or
+    the applicant's loan wallet. Approval fills in the attestation fields."""
 
     code: str
     kind: Kind
@@ -57,8 +57,8 @@ class ApplicationStore:
     async def find(
         self, *, since: int = 0, wallet: Address | None = None, **values: object
     ) -> list[Application]:
-        """List the matching applications since a Unix second, oldest first. A filter that is None
-        matches any value."""
+        """List matching applications created at or after the Unix time `since`, oldest first. A
+        filter that is None matches any value."""
         values["wallet"] = wallet and address_bytes(wallet)
         values = {name: value for name, value in values.items() if value is not None}
         query = select(applications).filter_by(**values).where(applications.c.created_at >= since)

@@ -79,9 +79,9 @@ async def open_cluster(
     """Set up a live cluster with the trace's GPUs, its holders, customers and prices.
 
     Args:
-        anchor_ms, until_ms: Start and end of the replay. The set-up must end in the hour before.
-        deliver_by: Delivery date of the offering, which moves the chain's clock on by
-            OFFERING_SECONDS. None leaves the clock alone: the issuer hands out the shares.
+        anchor_ms, until_ms: The replay's start and end. Set-up must end in the hour before it.
+        deliver_by: The offering's delivery date. The offering advances the chain's clock by
+            OFFERING_SECONDS. With None, shares are issued directly and the clock is not advanced.
     """
     on_step("deploying the contracts")
     await platform.deploy(actors)

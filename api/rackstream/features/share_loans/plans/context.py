@@ -105,8 +105,9 @@ class ShareLoanContext:
     async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> Step | None:
         """Build a stablecoin approval that covers this amount and the account's open offers.
 
-        `margin_usd6` of the amount is for future interest. An allowance with half of that margin is
-        accepted: otherwise a plan that is rebuilt after its approval would need another one.
+        `margin_usd6` is the part of the amount for future interest. Returns None if the allowance
+        lacks at most half of that margin. Interest keeps accruing, so without this tolerance a plan
+        that is rebuilt after its approval would need another approval.
         """
         offers = self.book.open_offers(self.moment.time)
         offered = sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)

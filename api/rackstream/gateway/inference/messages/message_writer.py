@@ -56,12 +56,11 @@ class _Block:
 
 
 class MessageWriter:
-    """Formats an answer as an Anthropic message (see `AnswerFormat`), whose id contains the receipt
-    id.
+    """Formats an answer as an Anthropic message (see `AnswerFormat`).
 
-    `prefill` is the start of the answer as given by the customer; it is not repeated. A stream's
-    first event shows `input_tokens`, unless the server reports its own count by then. `is_empty`
-    means that the customer wants no output.
+    The message's id contains the receipt id. `prefill` is the start of the answer as given by the
+    customer; it is not repeated. A stream's first event shows `input_tokens`, unless the server
+    reports its own count by then. `is_empty` means that the customer wants no output.
     """
 
     def __init__(
