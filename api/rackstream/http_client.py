@@ -237,8 +237,8 @@ class Origin:
     The URL may contain a path, a user and a password."""
 
     def __init__(self, url: str, connect_seconds: float, *, upgrades: bool = False) -> None:
-        """Raises NotConnected if the URL is invalid. Set `upgrades` if connections will switch to
-        another protocol: like TLS connections, they then tunnel through the proxy."""
+        """Set `upgrades` if connections will switch to another protocol. They then tunnel through
+        the proxy, as TLS connections do. Raises NotConnected if the URL is invalid."""
         try:
             parts = urlsplit(url)
             self._server = _Hop.of(parts)

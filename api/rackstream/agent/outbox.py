@@ -164,10 +164,10 @@ class Outbox:
         return signed
 
     def replace_from(self, sequence: int, make: Callable[[bytes, int], SignedBatch]) -> None:
-        """Replace a batch and all later ones, each with new sequence numbers.
+        """Replace a batch and all later ones, giving each a new sequence number.
 
-        `make` signs a batch anew, from its stored body and the new number. Order, age and
-        undelivered reporters stay the same. If the batch is no longer stored, nothing happens.
+        `make` signs a batch again, from its stored body and the new number. The batches keep their
+        order, age and pending deliveries. If batch `sequence` is no longer stored, nothing happens.
 
         Raises OutboxUnavailable; then nothing is replaced.
         """

@@ -195,8 +195,8 @@ class X402PaymentTracer(TraceReader):
         self, trace: TraceBuilder, used: DecodedEvent, pay_to: Address, value: Fraction
     ) -> Spent | None:
         """Trace a payment that was submitted directly to the stablecoin. Return its income, or None
-        until it is swept. The next sweep takes the whole payment, so a refund comes from the
-        gateway's own dollars and does not reduce the income."""
+        until it is swept. The whole payment becomes income even if the payer gets a refund, because
+        the gateway pays that refund from its own dollars."""
         receipt, to, start = trace.proven.receipt, trace.to.number, used.log.block_number
         gateway = address_word(receipt.gateway)
         refunds = await self._events(

@@ -98,8 +98,8 @@ async def deploy(
     """Deploy the contracts, or continue and verify a recorded deployment.
 
     A new deployment uses the newest finished contract release; a local chain gets the newest
-    contracts. Recorded contracts are compared with the chain and their own release, and are never
-    deployed again. Roles that somebody holds need not be named again.
+    contracts. Contracts in the deployment record are verified against the chain and their release,
+    and are never deployed again. You can omit the option for a role that already has a holder.
     """
     from rackstream.chain.platform import Platform
     from rackstream.chain.record import verification

@@ -1,8 +1,8 @@
 """`rackstream init`: writes `rackstream.toml`, the keys and the list of GPUs.
 
-1. Ask the node, the platform's record, the model servers and the GPUs. Any failure ends the command
-   before it has written anything.
-2. Create the keys and the GPU manifest, then the file. A run that was interrupted keeps its keys.
+1. Query the node, the deployment record, the model servers and the GPUs. Any failure ends the
+   command before it has written anything.
+2. Create the keys and the GPU manifest, then `rackstream.toml`. Keys survive an interrupted run.
 3. Add a profile, so that the other commands use this chain and account.
 """
 

@@ -38,7 +38,7 @@ from rackstream.tls import tls_context
 from rackstream.types import Epoch
 
 BACKUP_FILE: Final = "last-backup"
-"""A file in the data folder with the last backup's Unix second and path."""
+"""A file in the data folder that holds the Unix time and the path of the last backup."""
 
 _BACKUP_DAYS: Final = 2
 _REPORT_SECONDS: Final = 900
@@ -54,7 +54,7 @@ _REMEDIES: Final = {
     "role": "`rackstream apply`",
     "faucet": "`rackstream apply`",
 }
-"""The remedy for each failed readiness check. For others, the user is told to run `check`."""
+"""Remedies by readiness check. For an unlisted check, the advice is to run `check`."""
 
 
 def platform_of(config: Config) -> Platform:

@@ -49,7 +49,7 @@ from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tas
 from rackstream.web.statements import MEDIA_TYPES, StatementService
 
 _PATIENCE_SECONDS: Final = 5
-"""The time limit for a portfolio's other sections. After it, the page shows only the income."""
+"""The time limit for each optional section of a portfolio page. Slower sections are left out."""
 
 routes: Final = Routes(Path(__file__).parent)
 

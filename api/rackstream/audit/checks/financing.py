@@ -1,11 +1,11 @@
 """Recomputes each cluster's loans, refinancings and auctions from their events.
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
-2. A deposit into a refinancing must reach the old loan whole.
+2. Each deposit into a refinancing must be paid in full to the old loan.
 3. The first bid must reach the floor, and each later bid must beat the previous one. If the cluster
    is sold, the last bid must be the winner.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
-   holders. That is compared with the Vehicle's statement, and with what each contract received.
+   holders. Compare this split with the Vehicle's event and with what each contract received.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ class _Financing:
     """The replayed state of a cluster's loans, by seniority, and of its last auction.
 
     Attributes:
-        owed_at_close: For each loan, its debt plus the income that it had booked.
-        stated: The Vehicle's ClusterWoundUp.
+        owed_at_close: Each loan's debt plus its booked income, when the auction closed.
+        stated: The Vehicle's ClusterWoundUp event, which states how the price was split.
     """
 
     cluster_id: ClusterId

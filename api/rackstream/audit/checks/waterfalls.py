@@ -1,9 +1,9 @@
 """Recomputes each distribution of the clusters' waterfalls from payments, reports and
 specifications on chain, and compares every line.
 
-A lender's due is known only to its own contract. It is read as of the distribution's block, which
-needs an archive node. Without one, the other lines are checked with the amounts that the lenders
-got, and the lenders' lines are listed as unchecked.
+Only a lender's contract knows the amount due to it. Reading that amount at the distribution's block
+needs an archive node. Without such a node, the lenders' lines are listed as unchecked, and the
+other lines are checked using the amounts that the lenders received.
 """
 
 from __future__ import annotations
@@ -138,7 +138,6 @@ class WaterfallCheck:
     async def _distributed(
         self, cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent
     ) -> AsyncIterator[Finding]:
-        """Compare a distribution with the expected one."""
         fields, replay = event.event.fields, cluster.replay
         subject = f"cluster {cluster_id}, distribution of {utc(event.time)}"
         made = record_of(Distribution, fields, tranches_usd6=cluster.tranches)

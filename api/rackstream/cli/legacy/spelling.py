@@ -1,7 +1,7 @@
-"""Declares an old spelling in terms of the verbs that replace it.
+"""Declares a legacy command ("old spelling") in terms of the verbs that replace it.
 
-Old spellings connect through ape and ignore profiles: without `--network` they work on a temporary
-chain. They ask for confirmation only if they have `--yes`.
+Legacy commands connect through ape and ignore profiles: without `--network` they work on a
+temporary chain. Only those that offer a `--yes` option ever ask for confirmation.
 """
 
 from __future__ import annotations

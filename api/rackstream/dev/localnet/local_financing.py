@@ -60,5 +60,4 @@ def share_price_usd6(hardware_usd6: int) -> int:
 
 
 def commitment_usd6(lender: Account, principal_usd6: int) -> int:
-    """A lender's part of the loan."""
     return principal_usd6 * _LENDERS_BPS[lender] // BPS

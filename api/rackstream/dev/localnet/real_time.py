@@ -30,8 +30,8 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import EPOCH_SECONDS
 
 CONFIRMATIONS = 10
-"""The blocks until the gateway treats a collection as final. This must exceed the blocks between
-checkpoints. The gateway collects again only then, so this also sets how often income arrives."""
+"""The blocks until the gateway treats a collection as final; more than lie between checkpoints.
+This also sets how often income arrives, because each collection waits for the last to be final."""
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
@@ -46,7 +46,7 @@ _BUY_SECONDS = 3
 _SPENT_USD6_PER_SECOND = 2_000
 """The customers' spending rate. It is twice the first cluster's costs, so holders always earn."""
 _STARTING_SECONDS = 60
-"""The time that the services need to start. The customers' first requests pay for its costs too."""
+"""The time that the services need to start. Customers also spend for this time, to cover costs."""
 
 
 class LeasePayments:

@@ -1,7 +1,7 @@
 """Many batches as columns, and their compressed form: a *block*.
 
-A block needs nothing else to be read, and loses nothing of its batches. It has four parts, so that
-a close reads less than half of it:
+A block is self-contained and lossless. It has four separate parts, so that closing an epoch needs
+to read less than half of the block:
 
 - `gpu_ids`: concatenated. A sample names its GPU by the position of its id.
 - `roots`: the column `samples_root`.
@@ -9,10 +9,10 @@ a close reads less than half of it:
   columns of `_RUN` and `_VALUES`.
 - `signatures`: a Zstandard frame with the columns of `_SIGNED`.
 
-A *run* is samples that follow each other in a batch, have the same time and XID, and whose GPUs
-follow each other in `gpu_ids`. Most batches are a single run, but a run need not be as long as
-possible. The energy counters are stored as all their lower halves, then all upper ones, which
-compress well.
+A *run* is a series of samples in a batch with the same time and XID, and with consecutive GPUs in
+`gpu_ids`. Most batches are a single run, but a run need not be as long as possible.
+
+The lower halves of all energy counters come first, then the upper halves, which compress well.
 """
 
 from __future__ import annotations

@@ -142,7 +142,7 @@ class SampleBatch:
     Attributes:
         sequence: The batch's number, counted from 1 for each agent and cluster; unique.
         through_ms: The agent has sent all samples of its GPUs up to and including this Unix
-            millisecond. A batch without samples only declares that.
+            millisecond. An empty batch serves only to declare this time.
         samples: Ascending by (gpu, at_ms), without duplicates.
     """
 
@@ -229,7 +229,6 @@ class SignedBatch:
         return digest
 
     def to_json(self) -> bytes:
-        """Encode the batch as canonical JSON."""
         batch = self.batch
         samples = ",".join(
             f'{{"gpu":"0x{gpu.hex()}","atMs":{_number(at)},"busyBps":{busy},"billableBps":{billable},'

@@ -1,8 +1,8 @@
 """The keeper applies a scheduled specification once the epoch before its start is resolved.
 
 Each unapplied specification adds gas to a distribution, so the keeper clears a long backlog in
-batches. A Waterfall before release 0.4.0 cannot do that. There the keeper prevents a backlog by
-applying specifications even for clusters without income, and warns if one builds up.
+batches. A Waterfall before release 0.4.0 does not support batches. For such a Waterfall, the keeper
+applies specifications even if the cluster has no income, and warns if a backlog still builds up.
 """
 
 from __future__ import annotations

@@ -75,10 +75,10 @@ class Notice:
     """A risk, deadline or event that an investor should know about. Times are Unix seconds.
 
     Attributes:
-        cluster_id: None if it concerns the wallet in all clusters.
+        cluster_id: None if the notice concerns the wallet in all clusters.
         text: A sentence or two, without text that strangers have chosen.
-        since: Its start, if the chain records one.
-        key: Distinguishes it from other notices of its kind and cluster, including past ones.
+        since: The time at which the notice began to apply, if the chain records it.
+        key: Distinguishes the notice from others of its kind and cluster, including past ones.
     """
 
     kind: Kind

@@ -2,7 +2,7 @@
 
 | task | due when |
 |---|---|
-| allot shares | the offering has closed, for seven days; refused investors are tried once a day |
+| allot shares | in the seven days after the offering closes; refused investors are retried daily |
 | test the hardware | the test is over, and money waits for it |
 | record the delivery | accepted GPUs waited for a new payee, or the shares can be unlocked |
 | pay for the hardware | the contract would pay enough |
@@ -10,7 +10,7 @@
 | freeze a lost wallet | it is a holder; before release 0.4.0, also a subscriber or a lender |
 
 Before release 0.5.0, the hardware is not paid for while a change of the payee is pending. Before
-release 0.4.0 it is not tested either, since a passed test releases money at once.
+release 0.4.0, such a change also delays the test, since a passed test releases money at once.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from rackstream.types import Address, ClusterId, Epoch
 _log = structlog.get_logger(__name__)
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
-"""The keeper retests the hardware after this time. Lending needs a pass in the last 14 days."""
+"""The keeper retests the hardware after this time. Lending needs a test passed within 14 days."""
 
 _PARALLEL_CALLS: Final = 16
 
@@ -198,7 +198,7 @@ class OfferingTasks(TaskFinder):
 
 
 class LostWalletTasks(TaskFinder):
-    """Freezes lost wallets before they are owed money, since anybody can trigger a due payment."""
+    """Freezes lost wallets early: once a payment to such a wallet is due, anybody can send it."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)

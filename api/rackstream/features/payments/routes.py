@@ -55,7 +55,7 @@ routes: Final = Routes(Path(__file__).parent, filters={"finest_dollars": fine_do
 
 
 class BalanceTurns(Turns):
-    """Limits concurrent reads of balances: finding an account's keys reads all its events."""
+    """Limits concurrent balance queries, since each reads all of an account's events for keys."""
 
     def __init__(self) -> None:
         super().__init__(at_a_time=2, waiting=16)

@@ -56,8 +56,8 @@ _HUNDREDTHS: Final = frozenset(
     {"c", "ct", "cts", "gbx", "cent", "cents", "¢", "p", "öre", "øre", "ore", "rp"}
 )
 _CURRENCY: Final = re.compile(r"[A-Z]{3}|[Ee]ur|[€£¥\udc80\udca3]")
-"""Matches a currency. Codes must be in capitals, since GBp and USc are hundredths. The surrogates
-are € and £ in Windows' code page."""
+"""Matches a currency. Codes must be in capitals, since GBp means pence and USc means cents. The
+surrogates are € and £ in Windows' code page."""
 
 _SIGNS: Final = (("eur", "€", "\udc80"), ("gbp", "£", "\udca3"), ("usd", "us$", "$"))
 _NO_DOLLARS: Final = (*_SIGNS[0], *_SIGNS[1], "chf", "czk", "dkk", "nok", "pln", "sek")
@@ -94,8 +94,8 @@ class PriceUnit:
     """The unit of an electricity price, such as ct/kWh.
 
     Attributes:
-        money: The currency or its hundredth, in lower case.
-        scale: A price of 1 is 1/`scale` of the currency for a kWh.
+        money: The currency or its subunit (such as ct), in lower case.
+        scale: Divide a price by this to get whole currency units per kWh.
     """
 
     text: str

@@ -25,7 +25,7 @@ ID_DIGITS: Final = 20
 another offer whose id begins the same way."""
 
 REAL_USD6: Final = 1_000 * UNIT
-"""Only offers and trades of this size set a price, so that small ones cannot move it."""
+"""The minimum size of offers and trades that set a price, so that small ones cannot move it."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
 """An offer with a larger minimum trade sets no price, since nobody is likely to take it."""
@@ -95,8 +95,8 @@ class Quotes:
 class TradeBook:
     """All offers (oldest first) and trades, with indexes.
 
-    By cluster: the offers that may be open, the trades, and the last trade of REAL_USD6 or more. By
-    account: its trades, and the clusters in which it has offered to buy.
+    For each cluster, it indexes the offers that may be open, the trades, and the last trade of
+    REAL_USD6 or more. For each account, it indexes the trades and the clusters with its buy offers.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)

@@ -1,14 +1,14 @@
 """Divides the payers between the processes that serve one account.
 
 Payers are divided into partitions. The process that owns a partition keeps track, in memory, of
-what its payers can spend. One more partition, LEAD, has the x402 payments and the loops that
-collect. Twice a second, each process:
+what its payers can spend. One more partition, LEAD, has the x402 payments and the collection
+loops. Twice a second, each process:
 
 1. Publishes its report and reads those of the others (`reports`).
 2. Evicts a process that has been absent for ABSENT_SECONDS, which frees its partitions. The
-   database first ends that process's writes (`store.database_lock`).
+   database first blocks further writes by that process (`store.database_lock`).
 3. Releases partitions above its share of the work (`balance`), but only those with nothing in
-   progress. Those with recent answers are released only after a process has joined.
+   progress. Partitions with cached answers are released only just after a process has joined.
 4. Claims its share of the free partitions, and LEAD if that is free.
 5. Recovers the partitions that it has gained, as a single process does at its start, and then
    serves them.

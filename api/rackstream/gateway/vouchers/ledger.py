@@ -7,14 +7,15 @@ In 10⁻⁶ dollars, for a channel (one session key of a payer at this gateway):
     a payer's room = min(balance − requested, credit) − Σ uncovered over its channels
 
 `promised` is the highest voucher's amount, `spent` was charged here, and `held` is the maximum cost
-of the requests in progress. The chain has the others: `limit` is the session key's, `requested` is
-a pending withdrawal. A request is served if its maximum cost fits both rooms; the part of a lock
-that is not spent yet counts only for its own channel. A request that would leave more than
-`lock_above` uncovered needs a lock.
+of the requests in progress. `credit` caps the payer's unsecured debt. The other values are on
+chain: `limit` is the session key's spending limit, and `requested` is a pending withdrawal.
+
+A request is served if its maximum cost fits both rooms. The unspent part of a lock counts only for
+its own channel. A request that would leave more than `lock_above` uncovered needs a lock.
 
 A lock counts while it has enough confirmations and does not expire soon. Otherwise its amount
-counts as balance: it returns there when the lock expires, or never left it if a reorganisation
-removes the lock's block.
+counts as part of the payer's balance. The amount returns to the balance if the lock expires, or if
+a reorganisation removes the lock's block.
 """
 
 from __future__ import annotations
@@ -102,7 +103,6 @@ class Payer:
         return sum(channel.uncovered_usd6(now) for channel in self.channels)
 
     def update(self, account: views.PayerAccount) -> None:
-        """Store the account's current on-chain state."""
         self.balance_usd6 = account.balance_usd6
         self.requested_usd6 = account.requested_usd6
         self.withdrawable_at = account.withdrawable_at
@@ -140,9 +140,8 @@ class Channel:
 
     @property
     def is_invalid(self) -> bool:
-        """Whether the session key was never authorised, or was revoked. Revoking lowers the limit
-        to what is collected or locked, and the expiry to the lock's end or to 0.
-        """
+        """Whether the session key was never authorised, or was revoked. A revoked key's limit
+        equals the amount collected plus the amount locked. Its expiry is the lock's end, or 0."""
         ends_with_lock = self.expires_at == self.locked_until and (
             self.limit_usd6 == self.collected_usd6 + self.locked_usd6
         )
@@ -235,7 +234,7 @@ class Channel:
         """Return the amount to hold for a request: at least `cost.least_usd6`.
 
         Any higher amount is capped at a quarter of what the payer can still pay, to leave room for
-        other requests. It is also capped so that it needs no new voucher or lock.
+        other requests. A higher amount also never requires a new voucher or lock.
         """
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6

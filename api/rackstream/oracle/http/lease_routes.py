@@ -40,7 +40,7 @@ async def get_lease_statement(
     | status | `code` | cause |
     |---|---|---|
     | 404 | `not-found`, `unknown-lease` | the deployment has no leases, or not this one |
-    | 404 | `nothing-to-state` | no such hour, or this reporter lacks the first one's samples |
+    | 404 | `nothing-to-state` | no unsettled final hour, or no samples for the first such hour |
     | 503 | `signer-refused` | the remote signer does not sign statements |
     """
     reporter = reporter_of(request)

@@ -1,4 +1,4 @@
-"""Estimates a reporter's daily gas use, for use until it has a transaction history."""
+"""Estimates the daily gas use of a reporter that has no transaction history yet."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _FINALIZE_BYTES: Final = 180
 
 
 async def planned_day(oracle: MetricsOracle, registry: ClusterRegistry) -> PlannedDay:
-    """Plan a report every hour and, if figures can be disputed, each cluster's finalisation."""
+    """Estimate a day's gas for hourly reports and, if disputes are possible, finalisations."""
     clusters = max(await registry.cluster_count(), 1)
     uses = [
         planned(

@@ -68,9 +68,9 @@ class ClusterReportDetail:
             the energy was reported too late, or if a dispute was settled on other figures.
         signatures: None if another contract posted the report.
         part: The cluster's batches and sample root; None while this reporter does not know them,
-            and if the cluster is not in the tree.
-        leaf_proof: None in the same cases.
-        batch_ids: None in the same cases, and for a large cluster.
+            or if the cluster is not in the tree.
+        leaf_proof: None if `part` is None.
+        batch_ids: None if `part` is None, or if the cluster is large.
     """
 
     counted: CountedEpoch
@@ -195,7 +195,7 @@ class ReportQueries:
         self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
         """Return a GPU's first and last in-service sample of the epoch. The difference of their
-        counters is energy used within the epoch."""
+        energy counters includes no energy from outside the epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)

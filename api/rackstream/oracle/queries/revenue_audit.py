@@ -23,7 +23,7 @@ MAX_PAYMENTS: Final = 5_000
 """The maximum collections, settlements and other payments in the requested hours."""
 
 MAX_RELATIONS: Final = 50_000
-"""The maximum events about related parties. Anybody can create any number of them."""
+"""The limit on related-party events in a query, since anybody can create any number of them."""
 
 MAX_SECONDS: Final = 30.0
 """The time limit of a query, since outsiders control how many events there are to read."""
@@ -40,8 +40,8 @@ class RevenueAuditQuery:
     async def hours(self, cluster_id: ClusterId, count: int) -> list[AuditedHour]:
         """Audit a cluster's last `count` hours, newest first.
 
-        Raises as `RevenueAuditor.hours`, Busy during another query, or ChainTimeout after
-        MAX_SECONDS.
+        Raises Busy while another query runs, ChainTimeout after MAX_SECONDS, and the errors of
+        `RevenueAuditor.hours`.
         """
         if self._reading.locked():
             raise Busy("another revenue audit is running; try again")

@@ -10,14 +10,13 @@ A batch from an agent is validated in this order:
 5. Its last sample is in an open epoch: one that is not on chain, that this reporter has not signed,
    and that the agent has not declared complete. Samples from before the cluster's first epoch are
    not needed.
-6. The agent is registered on chain for every GPU in the batch. Without samples, it needs any
-   registered GPU, in the batch's hour or now.
+6. The agent is registered on chain for every GPU in the batch. For an empty batch, the agent must
+   have at least one registered GPU, in the batch's hour or now.
 7. The agent has not sent far more in this epoch than its GPUs can produce.
 
-A batch from a peer passed 3 to 5 and 7 at that peer, at another time. Here only 1, 2 and 6 are
-checked, so two different batches with one sequence number can both be stored. All reporters must
-compute with the same samples; if two samples contradict each other, their content decides which one
-counts.
+A batch from a peer reporter gets only checks 1, 2 and 6; the peer ran the others earlier. Two
+different batches with one sequence number can therefore both be stored. Of two conflicting samples,
+the one with the smaller leaf hash counts, so that all reporters compute with the same samples.
 
 For a large request, `workers` run checks 1 and 2. They use separate processes once a large cluster
 has sent batches. Batches that arrive during a commit go into the next commit. All state is in the

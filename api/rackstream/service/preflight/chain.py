@@ -28,7 +28,7 @@ MAX_BLOCK_AGE_SECONDS: Final = 600
 older block means that the node lags or the clock is fast."""
 
 _FEW_BLOCKS: Final = 1_000
-"""A node that serves events for fewer blocks per request makes a service's first start slow."""
+"""If a node's limit of blocks per event query is below this, a service's first start is slow."""
 
 _ANY_ACCOUNT: Final = Address("0x" + "00" * 20)
 
@@ -115,7 +115,7 @@ async def contracts(client: ChainClient, deployment: Deployment) -> AsyncIterato
 
 
 async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[Finding]:
-    """Check that nodes have all events since the deployment, and measure their block limit."""
+    """Check that nodes have all events since deployment, and measure the blocks per query."""
     origin = deployment.origin
     if origin is None:
         return

@@ -92,6 +92,5 @@ class LeaseCustomers:
             self._paid[number] += amount
 
     async def distribute(self) -> None:
-        """Distribute the cluster's income, using the keeper's account."""
         data = self._waterfall.encode("distribute", self.cluster_id)
         await self._chain.send(dev_accounts.keeper(), self._opened.waterfall, data)

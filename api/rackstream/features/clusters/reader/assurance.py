@@ -25,8 +25,8 @@ _MEANINGS: Final = {
 class Assurance:
     """The level of evidence that a cluster's GPUs exist.
 
-    If `is_simulated`, the chain accepts simulated chips. `ends_at` is the Unix second from which a
-    scheduled specification no longer promises attestation.
+    If `is_simulated`, the chain accepts simulated chips. If a scheduled specification drops the
+    promise of attestation, `ends_at` is the Unix time at which it takes effect.
     """
 
     level: Level = Level.DECLARED

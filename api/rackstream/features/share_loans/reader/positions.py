@@ -73,7 +73,7 @@ class LoanPosition:
     """A borrower's newest loan in a cluster.
 
     Attributes:
-        holder: The borrower or its replacement; None while that is frozen or blocked.
+        holder: The borrower's current wallet; None while that wallet is frozen or blocked.
         shares: The shares in the loan wallet; `frozen_shares` of them cannot move.
         uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
         earned_usd6: All income of the loan wallet, collected or not.
