@@ -29,7 +29,7 @@ def proxy_url_for(url: str) -> str | None:
 
 
 def require_http_proxies() -> None:
-    """Raise ConfigurationError if a connection would need another kind of proxy, such as SOCKS."""
+    """Raise ConfigurationError if a connection would need a non-HTTP proxy, such as SOCKS."""
     proxies = getproxies_environment()
     if proxies.get("no") == "*":
         return

@@ -1,4 +1,4 @@
-"""Finds the contracts that sell a cluster's GPUs, and pay out the price."""
+"""Finds the contracts that sell a cluster's GPUs and distribute the proceeds."""
 
 from __future__ import annotations
 

@@ -31,9 +31,8 @@ CONFIRMED: Final = Span(24, 12)
 """The wait until a transaction is final, unless the service's CONFIRMATIONS is set."""
 
 MAX_LAG: Final = Span(20, 10)
-"""Nodes further behind the best one are not used. It is shorter than CONFIRMED, so that switching
-nodes does not look like a reorganisation.
-"""
+"""A node is not used if it lags the best node by more than this. The limit is shorter than
+CONFIRMED, so that switching nodes does not look like a reorganisation."""
 
 SETTLED: Final = Span(128, 64)
 """The age at which events can be cached. Newer ones can be reorganised, or missing at a node."""

@@ -2,7 +2,7 @@
 
 The constants have the same values as in `contracts/access/Powers.sol`, which describes the powers.
 A deployment configures the Authority from RESTRICTED and HELD, as stored in its release.
-`tests/support/powers.py` lists all other state-changing functions, so a missing one fails a test.
+`tests/support/powers.py` lists the other state-changing functions. A test fails on unlisted ones.
 """
 
 from __future__ import annotations

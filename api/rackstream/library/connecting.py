@@ -36,9 +36,9 @@ def connect(
         node: A URL, a profile's name, a `Web3` with an HTTP provider, or ape's connected provider.
             Default: RACKSTREAM_RPC_URL, or else the profile in use.
         account: An alias, an eth-account or an ape account. Default: the profile's account, or
-            TEST::0 on a local chain. Reading needs none.
+            TEST::0 on a local chain. Reading needs no account.
         deployments: The folder or URL of the deployment record. Default: the profile's, or
-            RACKSTREAM_DEPLOYMENTS_DIR, or `deployments/`, or that of a profile with this node.
+            RACKSTREAM_DEPLOYMENTS_DIR, or `deployments/`, or that of any profile for this node.
     """
     connection = _connection(node, account, deployments)
     if connection.deployments == str(DIRECTORY) and not DIRECTORY.is_dir():

@@ -54,7 +54,6 @@ class _Playback:
         )
 
     def next_after(self, after_ms: int) -> int | None:
-        """The time of the first sample after `after_ms`; None if there is none."""
         turn = max(after_ms - self._at_ms[0], 0) // self._period_ms if self._period_ms else 0
         index = bisect_right(self._at_ms, after_ms - turn * self._period_ms)
         if index < len(self._at_ms):

@@ -1,10 +1,10 @@
 """Forwards wallets' requests to the platform's paymaster (ERC-7677), whose URL is a secret.
 
 1. A page that plans calls for an admitted wallet gets a ticket for them.
-2. The wallet's user operation must have this sender and exactly these calls.
+2. The wallet's user operation must have the ticket's sender and exactly the ticket's calls.
 3. The operation's highest possible cost is charged to the budgets before the wallet gets an answer.
 
-Only the gas budgets limit the cost, because an account's code can give its calldata any meaning.
+Step 2 cannot limit the cost, since an account may run any code for its calldata. Only step 3 does.
 """
 
 from __future__ import annotations

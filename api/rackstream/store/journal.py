@@ -1,7 +1,6 @@
 """A gateway's billing journal: channels, charges and receipts.
 
-A batch of entries is written with one statement, which is a transaction, for any number of
-requests.
+One atomic SQL statement writes a whole batch of entries, however many requests they belong to.
 """
 
 from __future__ import annotations
@@ -24,8 +23,8 @@ from rackstream.types import Address, ClusterId, Digest, Signature
 
 @dataclass(frozen=True, slots=True)
 class StoredChannel:
-    """A payment channel's stored totals, in 10⁻⁶ dollars. `signature` is the highest voucher's, or
-    None if there is no voucher yet."""
+    """A payment channel's stored totals, in 10⁻⁶ dollars. `signature` is that of the largest
+    voucher, or None if there is no voucher yet."""
 
     payer: Address
     key: Address
@@ -58,7 +57,7 @@ class JournalEntry:
     """One update of a request's charge. It is written before the output that it pays for is sent.
 
     Closing a receipt adds its charge to the channel's total for that cluster and model. Receipts
-    with the key NOBODY are paid by x402, and change no channel.
+    of x402 payments have the placeholder key NOBODY, and change no channel.
 
     Attributes:
         promised_usd6, signature: The channel's largest voucher.
@@ -208,7 +207,6 @@ class JournalStore:
 
 
 def channel_columns(places: Collection[tuple[Address, Address]]) -> dict[str, list[Any]]:
-    """Split (payer, key) pairs into the two arrays that a query unnests."""
     return {
         "payers": [address_bytes(payer) for payer, _ in places],
         "keys": [address_bytes(key) for _, key in places],

@@ -1,4 +1,4 @@
-"""Reads the pages that list many clusters in the background, since they take hundreds of calls."""
+"""Refreshes the data of cluster lists in the background, since a list takes hundreds of calls."""
 
 from __future__ import annotations
 

@@ -83,10 +83,10 @@ class Finding:
     """The result of one audit check: the compared values, or the reason why it could not run.
 
     Attributes:
-        subject: Names it within its section.
+        subject: What was checked; identifies the finding within its section.
         lines: The compared values.
-        reason: Why it could not be checked; empty if it was.
-        remedy: How to get what is missing.
+        reason: Why the check could not run; empty if it ran.
+        remedy: How to get the data that the check lacked.
     """
 
     section: Section

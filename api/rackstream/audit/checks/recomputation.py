@@ -1,5 +1,6 @@
-"""Recomputes a cluster's hour from the agents' signed samples, without trusting where they come
-from. A pure function, so that it can run in other processes. For rules with shards, see `shards`.
+"""Recomputes a cluster's hour from the agents' signed samples, without trusting their source.
+
+The computation is pure, so it can run in other processes. For rules with shards, see `shards`.
 """
 
 from __future__ import annotations
@@ -47,8 +48,8 @@ class RecomputedHour:
 
     Attributes:
         faults: Each invalid batch, with the reason. Invalid batches are left out.
-        chips: In an attested cluster, the PDIs of the chips that count.
-        sampled: Is set if the figures are those of only some shards.
+        chips: In an attested cluster, the per-device identifiers (PDIs) of the chips that count.
+        sampled: Set if the figures cover only some of the shards.
     """
 
     figures: ClusterFigures

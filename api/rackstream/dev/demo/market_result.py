@@ -15,14 +15,14 @@ from rackstream.types import EPOCH_SECONDS
 
 @dataclass(frozen=True)
 class MarketResult:
-    """All leases together, and the trade.
+    """The totals of the demo's leases, and of its share trade.
 
     Attributes:
-        rent_usd6: For a GPU-hour.
+        rent_usd6: The rent per GPU-hour.
         gaps: The GPU-seconds that the trace lacks, for each lease and hour.
-        stated_gpu_seconds: Missing according to the settled statements.
+        stated_gpu_seconds: The missing GPU-seconds according to the settled statements.
         held_usd6: Stablecoin balance of the Leases contract.
-        traded_usd6: The price of the traded shares, which the buyer brought.
+        traded_usd6: The total price of the traded shares.
     """
 
     gpus: int
@@ -40,7 +40,7 @@ class MarketResult:
 
     def equations(self, income_usd6: int, seller_usd6: int) -> list[Equation]:
         """Build the equations that check the market's accounts. `income_usd6` is the waterfall's
-        income from leases. `seller_usd6` is the seller's balance without income and refunds."""
+        income from leases. `seller_usd6` is the share seller's balance less income and refunds."""
         refunds = sum(gap * self.rent_usd6 // EPOCH_SECONDS for gap in self.gaps)
         return [
             equal(

@@ -79,8 +79,8 @@ def spec_of(
     """A specification with the power of H100s, and a PUE of 1.3 at $0.0929 per kWh.
 
     - Other costs are $0.05 per GPU-hour instead of a full rack's $0.25, because the recorded
-      cluster is idle for most of a day and could not pay for its nights.
-    - The reserve gets a twentieth of what the operator leaves, until it has a fifth of the price.
+      cluster is idle for most of a day and could not cover the higher cost at night.
+    - The reserve gets 5 % of the income after running cost, up to 20 % of the hardware's price.
     """
     price = price_per_gpu_usd6 * count
     return {
@@ -104,7 +104,7 @@ def spec_of(
 def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
     """Describe the first cluster. Its GPU count is the peak number of GPUs before `until_ms`.
 
-    A trace's containers come and go. If all were counted, the acceptance test would fail.
+    A trace's containers do not all run at once, so counting all would fail the acceptance test.
     """
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)

@@ -29,10 +29,10 @@ class ReserveResult:
     dollars.
 
     Attributes:
-        target: Held back from the holders.
+        target: The reserve's full size, which is held back from the holders.
         operator_short, lenders_short: The largest amount that was due but unpaid on a payday.
         default_months: Months in which a loan was in default.
-        holders: Paid to the holders.
+        holders: The total paid to the holders.
     """
 
     days: int

@@ -54,8 +54,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Whether to report the effect of payment reserves. They matter only if rent is paid in
-    advance. Their model does not cover sales, cash sweeps and votes."""
+    """Whether to report the effect of payment reserves, which matter only if rent is paid in
+    advance. False after a sale, cash sweep, outage or vote, which the projection ignores."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

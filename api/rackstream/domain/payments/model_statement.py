@@ -1,6 +1,6 @@
 """An owner's statement about a registered model: weights, licence, training data, evaluations.
 
-The owner signs the statement for the ModelRegistry, which has only a hash of the weights. As JSON:
+The signed statement supplements the ModelRegistry, which has only a hash of the weights. As JSON:
 
     {"name": "llama-3-70b", "owner": "0x…20 bytes", "weightsHash": "0x…32 bytes",
      "files": ["0x…32 bytes"], "revision": "…", "licence": "apache-2.0", "trainingData": "…",
@@ -73,7 +73,7 @@ class ModelStatement:
         revision: The commit in the repository that the weights come from; may be empty.
         licence: An SPDX identifier or the licence's text.
         training_data: What the model was trained on, in the owner's words.
-        stated_at: Unix second. A newer statement replaces an older one.
+        stated_at: The statement's Unix time. A newer statement replaces an older one.
     """
 
     name: str

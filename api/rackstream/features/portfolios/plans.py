@@ -1,7 +1,8 @@
 """Plans a purchase that is spread across clusters, from the open offers.
 
 Each trade's calldata ends in the purchase's tag, which the contract ignores. A repeated purchase
-finds its earlier trades by that tag and plans only the rest: on any machine, after any time.
+finds its earlier trades by that tag, and plans only the remaining trades. This works on any
+machine, and has no time limit.
 """
 
 from __future__ import annotations
@@ -243,8 +244,8 @@ class PurchasePlanner:
     async def _supply(
         self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
-        """Collect the cheapest offers that the buyer can take in a cluster, or a reason for
-        none."""
+        """Collect the cheapest offers that the buyer can take in a cluster, or say why it is
+        skipped."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
         for notice in await self._reader.accounts.notices.read(reading, cluster.id):

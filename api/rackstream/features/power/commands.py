@@ -97,7 +97,7 @@ async def bill(run: Run, cluster_id: int, **options: Any) -> None:
 @end_option()
 @bill_options
 async def pay(run: Run, cluster_id: int, **options: Any) -> None:
-    """Refund to the cluster what its tariff charged above the supplier's prices, once per hour."""
+    """Refund what the cluster paid above the supplier's prices. No hour is refunded twice."""
     from rackstream.features.power.reader import REBATE, Payment
 
     found = await _show_bill(run, cluster_id, **options)

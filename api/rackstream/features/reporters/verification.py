@@ -2,8 +2,8 @@
 
 1. The contract has a report with this root, epoch and reporter set.
 2. The report's root commits to the returned figures of the cluster and to the samples' root.
-3. The contract counts these figures, or they are pending. If it counts others, events on chain must
-   explain why: the energy was reported too late, or there was a dispute.
+3. The contract uses these figures, or they are pending. If it uses other figures, events on chain
+   must explain why: the energy was reported too late, or there was a dispute.
 4. The report's signers, read from the transaction that posted it, are keys of registered operators.
    The contract itself checked the quorum when the report was posted.
 5. The requested samples are included under the samples' root.

@@ -74,8 +74,8 @@ def describe_take(offer: ShareOffer, units: int) -> str:
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warn if a new offer's price is far from the market, or if an existing offer already gives a
-    price as good."""
+    """Warn if a new offer's price is far from the market, or if the maker could trade at once at
+    that price or better by taking an existing offer."""
     warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
     best = quotes.bid if offer.is_sale else quotes.ask
     if best and best.terms.maker != offer.maker:
@@ -151,7 +151,7 @@ def _unfilled(order: Order, takes: Sequence[Take]) -> str:
 
 
 def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
-    """Return the ask or bid price under its label. In a thin market, use the best offer's."""
+    """Return {label: price} for the ask or the bid. A thin market uses its best offer's price."""
     name, usd6, best = (
         ("lowest ask", quotes.ask_usd6, quotes.ask)
         if is_sale

@@ -1,11 +1,11 @@
-"""Forwards each request over a `link` to the process that owns its payer.
+"""Forwards each request to the gateway process that owns the payer's partition; see `link`.
 
 A request is retried only if the owner certainly has not served it: the process was unreachable, or
 answered that it is not the owner. If the owner fails later, the client gets 503 or a broken stream,
 just as if a single-process gateway were killed.
 
-Unpaid requests go to the owner of LEAD, which also accepts x402 payments. That process made each
-offer, so it knows the offered price.
+Unpaid requests and x402 payments both go to the owner of the LEAD partition. So the process that
+accepts an x402 payment has also made the offer, and knows the offered price.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from rackstream.store.processes import LEAD, partition_of
 _log = structlog.get_logger(__name__)
 
 OWNER_SECONDS: Final = 30.0
-"""How long a request waits for its partition to get an owner. Evicting a dead owner is faster."""
+"""How long a request waits for its partition to get an owner. A dead owner is evicted sooner."""
 
 _RETRY_SECONDS: Final = 0.1
 

@@ -1,14 +1,13 @@
 """Computes what a request can cost, and how long an answer its payment buys.
 
-A request that names `max_tokens` needs a payment for exactly that, or for what fits into the
-context. Without it, the answer may be as long as the model's context allows, and the payment
-decides:
+A request with `max_tokens` needs a payment for that many tokens, or for as many as fit into the
+context. Without `max_tokens`, the payment decides the length, up to the context's limit:
 
 1. `Cost.least_usd6` covers the input and a short answer, `Cost.most_usd6` the longest one.
-2. The payment holds an amount between the two, with room for the payer's other requests.
+2. The gateway reserves an amount between the two, leaving funds for the payer's other requests.
 3. `output_tokens` is the length that this amount pays for.
 
-A setting of the operator (`DEFAULT_MAX_TOKENS`) replaces 1 to 3 by a fixed length.
+If the operator sets `DEFAULT_MAX_TOKENS`, that fixed length replaces these three steps.
 """
 
 from __future__ import annotations
@@ -28,8 +27,8 @@ UNKNOWN_CONTEXT_TOKENS: Final = 4_096
 OFFERED_TOKENS: Final = 16_384
 OFFERED_USD6: Final = 1_000_000
 """Caps the x402 offer for a request without `max_tokens`, together with OFFERED_TOKENS. The
-customer pays the whole offer, and can withdraw the unused part only a day later. One dollar is the
-limit of x402's official clients."""
+customer pays the whole offer, and can withdraw the unused part only a day later. x402's
+official clients pay at most one dollar."""
 
 
 class AnswerLength(NamedTuple):
@@ -82,8 +81,8 @@ class AnswerLength(NamedTuple):
         """The token limit to send to the server; None if the context is the tighter limit.
 
         Plain completions always get a limit, because servers otherwise stop after 16 tokens. Pass
-        `context_tokens` only for servers that stop at the end of the context. They reject a limit
-        that does not fit beside the prompt.
+        `context_tokens` only for servers that stop at the end of the context. Such servers reject a
+        request if the prompt plus the limit exceeds the context.
         """
         if context_tokens is None:
             return tokens

@@ -1,8 +1,8 @@
 """Describes the paid endpoints to directories of x402 services, with an example of a request.
 
-A directory sends a request without content, and lists the endpoint if the answer is 402 with the
-extension `bazaar`: `info` shows how to call the endpoint, and the JSON Schema in `schema` must
-accept `info`. The offers are those for the example.
+A directory sends an empty request, and lists the endpoint if the answer is 402 with the extension
+`bazaar`. In that extension, `info` shows how to call the endpoint, and `schema` is a JSON Schema
+that must accept `info`. The answer's payment offers are priced for the example request.
 """
 
 from __future__ import annotations

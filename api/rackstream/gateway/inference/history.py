@@ -21,8 +21,8 @@ Fields = dict[str, Any]
 
 
 def parse_body(body: bytes) -> object:
-    """Parse a request's JSON. A lone surrogate becomes `?`, because JavaScript clients produce them
-    when they shorten a tool's result. Raises Malformed."""
+    """Parse a request's JSON, or raise Malformed. Lone surrogates become `?`, because JavaScript
+    clients produce them when they shorten a tool's result."""
     try:
         return parse_json(body, "body")
     except Malformed:
@@ -61,16 +61,16 @@ def text_of(content: object, place: str, *, is_question: bool = False) -> str:
 
 
 def is_question(before: list[Fields], is_last: bool) -> bool:
-    """Whether a user message that follows `before` is the newest question. Some clients send a
-    tool's image in a user message after the tool's result."""
+    """Whether a user message that follows `before` is the newest question. A message right after a
+    tool's result is not, because some clients send the tool's image that way."""
     return is_last and not (before and before[-1].get("role") == "tool")
 
 
 def arranged(given: list[Fields]) -> list[Fields]:
     """Merge and reorder messages so that all chat templates accept them.
 
-    1. System messages at the start become one. A later one stays in its place, as a marked part of
-       the user's message or the tool's result: many templates reject or move it.
+    1. Leading system messages are merged. Many templates reject or move a later system message, so
+       it becomes a marked part of the adjacent user message or tool result.
     2. Consecutive messages of the user become one.
     3. A tool's result comes before any text that was added while the tool ran.
     """

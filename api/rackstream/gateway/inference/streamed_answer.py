@@ -1,8 +1,8 @@
 """Sends a streamed answer, and charges it while it is sent.
 
-Pieces are recorded before they are sent. Pieces that arrive during a write are recorded together by
-the next one. So everything that was sent can be collected, even if the process is killed, and an
-interrupted answer is charged up to where it stopped.
+Each piece's charge is stored before the piece is sent. Pieces that arrive during a database write
+share the next write. So the gateway can collect payment for all that it sent, even if the process
+is killed. An interrupted answer is charged up to where it stopped.
 """
 
 from __future__ import annotations

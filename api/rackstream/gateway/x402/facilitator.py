@@ -1,8 +1,8 @@
 """x402's facilitator over HTTP: `/supported`, `/verify` and `/settle`.
 
 Other x402 servers can have their payments verified and settled here. A payment to one of this
-gateway's clusters goes through the settler, as fully used. A payment to another payee is a single
-transfer, for which this gateway pays the gas; `payees` lists whom it accepts.
+gateway's clusters goes through the settler contract, and no part is refunded. Any other recipient
+must be in `payees`, and gets a single transfer for which this gateway pays the gas.
 """
 
 from __future__ import annotations

@@ -30,8 +30,6 @@ class Profile:
 
 @dataclass
 class Profiles:
-    """All profiles by name, and the name of the one in use."""
-
     by_name: dict[str, Profile] = field(default_factory=dict)
     current: str | None = None
 

@@ -91,7 +91,7 @@ class Admissions:
         return found
 
     async def holders(self, pdis: Collection[str], epoch: Epoch) -> list[Claim]:
-        """Return each chip's oldest valid claim, sorted by PDI. Unclaimed chips are omitted."""
+        """Return each claimed chip's oldest valid claim, sorted by PDI (per-device identifier)."""
         by_chip: dict[str, list[Claim]] = {}
         for claim in await self.store.claims(pdis, epoch, _ALL.received_before_ms):
             by_chip.setdefault(claim.pdi, []).append(claim)

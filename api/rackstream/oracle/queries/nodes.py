@@ -1,4 +1,4 @@
-"""Counts a cluster's silent nodes. A large cluster is counted at most twice a minute."""
+"""Counts a cluster's nodes that send no samples. A large cluster's count is cached for 30 s."""
 
 from __future__ import annotations
 

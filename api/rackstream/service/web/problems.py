@@ -5,8 +5,8 @@
      "limit": …, "instance": "/v1/samples", "requestId": "…"}
 
 `code` is stable, for programs. `value` is the invalid value and `limit` the limit that it violated,
-if there are any. Integers above 2^53 − 1 are strings. A rejected proposal also has `reason` and
-`isPassing`.
+if there are any. Integers above 2^53 − 1 are strings. A reporter that refuses to sign a proposal
+adds `reason`, and `isPassing`, which is true if a retry may succeed.
 
 A service for OpenAI's clients adds `error` (see `openai_error`). These clients repeat a request
 after 408, 409, 429 and 5xx, unless the header `x-should-retry` forbids it. On the paths of

@@ -95,7 +95,7 @@ class Format:
 
     Attributes:
         marks: The column names that identify this format.
-        names: The columns whose names differ from the usual ones; "" if it has none.
+        names: Overrides of the usual column names; "" marks a column that this format lacks.
         kinds: Patterns that classify a row by its normalised kind cell. The first match wins.
         paid: The statuses of rows whose money has arrived.
     """

@@ -27,9 +27,9 @@ class NotReady(Conflict):
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
     """Plan to agree to a call, for every office that the sender holds.
 
-    The plan also agrees to related calls: `loan_blocks` for a new payee, and `country_exclusions`
-    for a new loan. A consent that is still valid is not resent, because that would restart the
-    notice period.
+    If the call changes the payee, the plan also agrees to block loans that pay the old payee. If
+    the call opens a loan, the plan also agrees to the loan's country exclusions. A consent that is
+    still valid is not resent, because that would restart the notice period.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
@@ -49,7 +49,7 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
 async def object_to(
     platform: Platform, sender: Address, cluster_id: int, call: VehicleCall
 ) -> Plan:
-    """Plan an objection to `call` by each office of the sender. This withdraws their consents."""
+    """Plan an objection to `call` for each of the sender's offices, replacing any consent."""
     vehicle = await vehicle_of(platform, cluster_id)
     text = f"Object to call {short_id(call.id)}."
     return Plan.of(

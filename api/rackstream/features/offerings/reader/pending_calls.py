@@ -17,7 +17,8 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""Only this many of the newest calls are read, plus all that trustee or holders agreed to."""
+"""How many of the newest calls are read. Older calls are read only if the trustee or the holders
+agreed to them."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
@@ -48,10 +49,10 @@ _HOLDERS_ALONE: Final = frozenset(
 class PendingCall:
     """A proposed call from the Vehicle to `target`, with the offices' unexpired answers.
 
-    `waits_for` lists the offices that have not agreed. `ready_at` is the Unix time from which
-    anybody can execute the call, even if they stay silent. It is None while a required consent is
-    missing, or an office objects. If the Vehicle `keeps_promises`, only a silent sponsor can be
-    overruled. `kind` is None before release 0.4.0.
+    `waits_for` lists the offices that have not agreed. From the Unix time `ready_at`, anybody can
+    execute the call, even if those offices stay silent. If `keeps_promises` is set, only the
+    sponsor may stay silent. `ready_at` is None while a required consent is missing or an office
+    objects. `kind` is None before release 0.4.0.
     """
 
     id: bytes

@@ -1,6 +1,5 @@
-"""Store the leaves of x402 batches and how many receipts each collection has. Create the index for
-x402 payments by receipt.
-"""
+"""Store the Merkle leaves of x402 batches, and each collection's number of receipts. Index x402
+payments by receipt."""
 
 from __future__ import annotations
 
