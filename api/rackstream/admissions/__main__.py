@@ -1,6 +1,6 @@
 """`rackstream admissions`: the admission service, configured by RACKSTREAM_ADMISSIONS_…
 
-Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+The exit status is 0 after a requested stop, 1 after a fault, and 2 for unusable settings.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from rackstream.types import Digest
 
 @dataclass(slots=True)
 class TraceBuilder:
-    """The steps and parts of a payment found so far, as of block `to`."""
+    """A payment's trace in progress: the events that moved the money, and where it is at `to`."""
 
     proven: ProvenReceipt
     to: Block

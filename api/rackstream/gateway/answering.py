@@ -2,11 +2,11 @@
 
 1. The request is parsed, and its cost computed at each cluster that can serve it.
 2. If the client has sent this request before, it gets the same answer, and pays nothing.
-3. Its payment is accepted, and holds an amount.
-4. It is served, and charged its actual cost.
+3. The payment is accepted, and an amount is reserved.
+4. The request is served, and its actual cost is charged.
 
-A stream that has to wait gets its headers and comments meanwhile, so that clients and proxies keep
-the connection. If it then fails, the error is sent as its only event.
+While a streamed request waits, the gateway sends the headers and SSE comments, so that clients and
+proxies keep the connection. If the request then fails, the error is the stream's only event.
 """
 
 from __future__ import annotations

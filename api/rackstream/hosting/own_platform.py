@@ -44,10 +44,8 @@ def require_test_network(chain_id: int) -> None:
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
-    """Deploy the platform's missing contracts.
-
-    The user confirms once, for the deployment, the later steps and the `prices`.
-    """
+    """Deploy the platform's missing contracts. A single confirmation covers the deployment, the
+    later steps of `apply`, and the `prices`."""
     platform = run.platform
     if config.stablecoin is None or config.listed is not None:
         require_test_network(platform.chain_id)

@@ -3,7 +3,7 @@
 1. Show the effects, and ask for confirmation.
 2. Revoke the key on chain, as if it were a session key. `restore` looks for this revocation, so
    that it never brings back a replaced key from an older backup.
-3. Save what depends on the key: uncollected charges, coins, an owner's roles and shares.
+3. Rescue the key's assets: uncollected charges, coins, and an owner's roles and shares.
 4. Create the new key. `apply` then funds and registers it (`successors.py`).
 """
 

@@ -85,7 +85,6 @@ def free_ports(count: int) -> list[int]:
 
 
 def is_free(port: int, host: str = "127.0.0.1") -> bool:
-    """Whether a server could listen on `port`."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -109,7 +108,6 @@ def is_listening(port: int) -> bool:
 
 
 def is_answering(url: str) -> bool:
-    """Whether a GET request to `url` succeeds."""
     try:
         with urllib.request.urlopen(url, timeout=2) as answer:  # noqa: S310 - http, ours
             return bool(answer.status == 200)
@@ -322,10 +320,8 @@ class Supervisor:
         self._on_event(f"{service.name} is running again")
 
     def close(self) -> None:
-        """Stop all programs at once, then the services that they need, in reverse order.
-
-        If a service cannot be stopped, the others still are.
-        """
+        """Stop all `Program`s at once. Then stop the other services, which the programs need, in
+        reverse order. A service that fails to stop does not keep the others running."""
         self._closing.set()
         if self._watcher.is_alive():
             self._watcher.join()

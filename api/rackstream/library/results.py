@@ -148,8 +148,6 @@ class Uptime(Result):
 
 
 class Portfolio(Result, PortfolioAnswer):
-    """An account's holdings, income and gain."""
-
     valuation: ValuationAnswer
     notices: list[ListedNotice]
     total: PositionAmounts
@@ -159,7 +157,7 @@ class Portfolio(Result, PortfolioAnswer):
 
 
 class Pledge(Model):
-    """Shares pledged to `taker`, in millionths. `payee` gets the income of `assigned` of them."""
+    """Shares pledged to `taker`, in millionths. `payee` gets the income of `assigned` shares."""
 
     cluster_id: int
     taker: str

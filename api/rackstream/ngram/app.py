@@ -133,8 +133,6 @@ class Service:
 
 
 class EventStream(Response):
-    """Server-sent events, sent at the configured speed."""
-
     media_type = "text/event-stream"
 
     def __init__(self, pieces: list[bytes], end: list[bytes], per_second: int) -> None:

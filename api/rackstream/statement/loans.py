@@ -3,8 +3,7 @@
 A loan pays both as one amount. Its events are replayed as `contracts/finance/Facility.sol` does:
 
 1. A repayment covers interest first. Lenders share it in proportion to their vault shares.
-2. A claim pays the interest that the lender has received and not claimed, rounded down. The rest is
-   principal.
+2. A claim first covers the lender's unclaimed interest, rounded down. The rest is principal.
 3. The loan's interest and principal, and the lender's claims, must equal the contract's figures.
 """
 

@@ -1,6 +1,6 @@
 """`rackstream web`: web pages, configured by RACKSTREAM_WEB_…
 
-Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+The exit status is 0 after a requested stop, 1 after a fault, and 2 for unusable settings.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def _serve(settings: WebSettings) -> int:
 
 
 def _local_node(settings: WebSettings) -> str | None:
-    """Return the node's URL for browser wallets, but only a local one: others can hold secrets."""
+    """Return the node's URL for browser wallets if it is local. A remote URL can hold secrets."""
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     return url if is_local and settings.chain_id == LOCAL_CHAIN_ID else None

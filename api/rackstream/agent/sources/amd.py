@@ -1,9 +1,9 @@
 """The metrics of AMD's Device Metrics Exporter:
 
 - gpu_gfx_activity: utilisation in percent.
-- gpu_energy_consumed: a counter in microjoules; if missing or 0, gpu_package_power or
-  gpu_average_package_power (W), which is integrated.
-- gpu_health: 0 after an error that makes the GPU unusable. Then it has no reading.
+- gpu_energy_consumed: a counter in microjoules. If it is missing or 0, the energy is computed from
+  gpu_package_power or gpu_average_package_power (W).
+- gpu_health: 0 after an error that makes the GPU unusable. Such a GPU gets no reading.
 
 The names can have any prefix (MetricsFieldPrefix); AMD's example configuration sets `amd_`.
 

@@ -31,7 +31,7 @@ class Reading:
         energy_mj: Cumulative energy counter in millijoules; None if the GPU has none.
         power_mw: Current power in milliwatts; None if not available.
         xid: Code of the last XID error; 0 if there is none or it is not available.
-        vitals: Its health.
+        vitals: The GPU's health.
     """
 
     uuid: str
@@ -51,8 +51,6 @@ class Readings:
 
 
 class Meter(Protocol):
-    """Reads all GPUs of a node."""
-
     poll_ms: int
     """Milliseconds between two new readings."""
 
@@ -153,7 +151,7 @@ class LiveSource:
         Args:
             meter: The meter to read.
             interval_ms: The registered sampling interval.
-            after_ms: Sampling starts after this time, up to which samples were declared complete.
+            after_ms: Sampling starts after this time. Earlier samples were declared complete.
             is_billable: Whether busy time counts as billable.
             only: UUIDs of the GPUs to sample, which must be registered to this agent; default: all.
             health_folder: Keeps each GPU's faults for the next start.

@@ -69,7 +69,6 @@ def save(sources: ReleaseSources, release: str) -> Path:
 
 @cache
 def load(release: str) -> ReleaseSources:
-    """Load a release's Solidity sources from the package."""
     document = json.loads(lzma.decompress(_file_of(release).read_bytes()))
     return ReleaseSources(document["compilerVersion"], document["input"])
 

@@ -102,8 +102,8 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]
        creation code, followed by the recorded constructor arguments.
     4. The addresses of other contracts in its constructor arguments are the recorded ones.
 
-    Previews are only compared with their recorded code, because no release has their sources.
-    That proves nothing about the code, so they are accepted on local chains only.
+    Previews (contracts that are in no release) get only check 1. That check does not show what the
+    code does, so previews are accepted on local chains only.
     """
     client, deployment = platform.client, platform.deployment
     turns = asyncio.Semaphore(_AT_A_TIME)

@@ -36,7 +36,7 @@ class Funding:
     Attributes:
         due_usd6: Interest and principal that have fallen due, paid or not.
         unclaimed: The lenders' money in the facility, in 2⁻⁷² × 10⁻⁶ dollars.
-        balances: Stablecoin of the contracts, the supplier, the lenders and WITHOUT_SHARES.
+        balances: Dollars of the contracts, the supplier, the lenders and investors without shares.
     """
 
     financing: LocalFinancing

@@ -106,7 +106,7 @@ def _key(trial: Account) -> str:
 
 
 def local_profile(chain_id: int, rpc_url: str, deployments: Path, web_url: str) -> str:
-    """Point commands at this system. Returns an example command, or the reason for a failure."""
+    """Write the profile `local`. Return an example command, or the reason why writing failed."""
     try:
         profiles.add(
             "local",

@@ -65,7 +65,6 @@ class Roster:
         return Roster(self.packed[self._shard_starts[shard] : self._shard_starts[shard + 1]])
 
     def gpu_ids(self, agent: bytes) -> list[bytes]:
-        """The ids of an agent's GPUs, ascending."""
         packed, ids = self.packed, []
         at = self._node_starts.get(agent, len(packed))
         while packed.startswith(agent, at):

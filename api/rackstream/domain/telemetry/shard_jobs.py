@@ -28,7 +28,6 @@ def close_shards(
 
 
 def to_blocks(shards: Sequence[bytes]) -> list[Block]:
-    """Compress each shard's packed batches into a block."""
     from rackstream.domain.telemetry.blocks import BatchColumns
 
     return [BatchColumns.from_packed(packed).to_block() for packed in shards]

@@ -70,7 +70,7 @@ async def get_close(request: Request, clusters: str) -> Response:
 
 @routes.wallet("/cure/{rank}")
 async def get_cure(request: Request, clusters: str, rank: int) -> Response:
-    """The next transaction that ends a loan's default, and the auction that it has caused."""
+    """The next transaction to cure a loan's default: pay the arrears, then end the auction."""
     return await simulated_step(request, cure, parse_clusters(clusters)[0], rank)
 
 

@@ -1,7 +1,7 @@
-"""The sections `offering` and `loans` of a cluster's file.
+"""The sections `offering` and `loans` of a cluster's file. `template.py` shows their format.
 
-`template.py` shows their format. `parse` refuses what the contracts would refuse at any time,
-`SaleTerms.check` what depends on the date.
+`parse` rejects terms that the contracts never accept. `SaleTerms.check` makes the checks that
+depend on the current date.
 """
 
 from __future__ import annotations
@@ -46,13 +46,13 @@ MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
 DEFAULT_SHORTEST_TERM: Final = 36
 ANY_PAYMENT_BPS: Final = 2 * BPS
-"""A payment limit that no loan can reach. It applies to all facilities before release 0.5.0."""
+"""A payment limit too high for any loan to reach. Loans before release 0.5.0 all have it."""
 
 SPARE_SYMBOL: Final = "REFI"
-"""The symbol of a spare facility begins with this. Nothing else on chain marks it."""
+"""The symbol prefix of a spare loan (see `LoanLimits`). Nothing else on chain marks such a loan."""
 
 _MAX_DAY: Final = 2**16 - 2
-"""The latest day of a lock-up. The next day number is reserved for locks before the start."""
+"""The latest day on which a lock-up can end. The Vehicle uses 2¹⁶ − 1 for its initial lock."""
 _MAX_COUNTRY: Final = 999
 _CLASSES: Final = ("Retail", "Professional", "Institution")
 
@@ -198,7 +198,7 @@ class LoanLimits:
 
     @property
     def max_payment_usd6(self) -> int:
-        """The largest payment due in 30 days. The contract rounds down when it checks this."""
+        """The largest payment due in 30 days, allowing for the contract's rounding down."""
         return -(-self.principal_usd6 * (self.payment_bps + 1) // BPS)
 
     def __str__(self) -> str:

@@ -110,7 +110,8 @@ async def chooses_available_only(
     platform: Platform, cluster: ClusterFile, *, has_old_vehicle: bool = False
 ) -> bool:
     """Whether a new cluster pays its operator for available GPUs only. This is the default if the
-    contracts support it. Raises Incoherent if the file demands it and they do not."""
+    contracts support it. Raises Incoherent if the cluster's file asks for it without such
+    support."""
     can = not has_old_vehicle and await platform.waterfall.pays_available_only(1) is not None
     if cluster.pay_available_only and not can:
         raise Incoherent(
@@ -278,7 +279,7 @@ async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> P
 
 
 async def apply_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Plan to book the costs from before the newest specification, and then to apply it."""
+    """Plan to book the costs under the old specification, and then to apply the newest one."""
     await platform.cluster(cluster_id)
     return Plan.of(apply_spec_step(platform, cluster_id))
 

@@ -3,9 +3,9 @@
 | task | due when |
 |---|---|
 | book payments | the waterfall has assigned enough to a loan since the last time |
-| apply a loan's holding rules | lending is open, and their notice has ended |
+| apply a loan's holding rules | lending is open, and the new rules' notice period has ended |
 
-The keeper does not claim for lenders, because the contract has no way for them to opt in.
+The keeper does not claim lenders' money for them: the contract gives lenders no way to opt in.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class LoanTasks(TaskFinder):
 
 
 class LoanWatch(TaskFinder):
-    """Warns of late loans, agents with blocked wallets, low coverage, and pending calls."""
+    """Warns of late loans, blocked lenders' agents, low debt coverage and pending Vehicle calls."""
 
     LOOP = "watch"
 

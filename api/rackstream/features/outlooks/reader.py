@@ -40,8 +40,8 @@ class Prospects:
     """A cluster's outlook and its payers at a block.
 
     Attributes:
-        contracted_usd6: The rent of unrelated lessees for hours that are still to come. The last of
-            them ends at the Unix second `contracted_until`.
+        contracted_usd6: The rent for the remaining hours of leases, excluding related parties.
+        contracted_until: The Unix time at which the last of these leases ends.
         index_usd6: The lease price index of the cluster's GPU model, if there is one.
     """
 

@@ -81,7 +81,8 @@ class PaidRequest:
 
     @property
     def visitor_to_come(self) -> Fraction:
-        """The visitor's part of the income that is still to stream, if it keeps its shares."""
+        """The visitor's part of the income not yet paid to holders, if the visitor keeps its
+        shares."""
         if self.visitor is None or not self.visitor.shares:
             return Fraction(0)
         coming = self.total([Place.WAITING, Place.STREAMING])

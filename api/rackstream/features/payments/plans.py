@@ -50,7 +50,7 @@ async def deposit(
 
 
 async def request_withdrawal(platform: Platform, sender: Address, usd6: int) -> Plan:
-    """Plan a withdrawal request. It replaces any earlier one, and an amount of 0 cancels that."""
+    """Plan a withdrawal request, which replaces any earlier one. An amount of 0 only cancels."""
     payments = platform.get(InferencePayments)
     if not usd6:
         return Plan.of(payments.step("requestWithdrawal", 0, text="Cancel your withdrawal."))

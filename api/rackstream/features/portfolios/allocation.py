@@ -1,9 +1,9 @@
 """Divides a budget among clusters and their offers. No I/O.
 
 1. Each round gives 1 % of the budget to the cluster whose operator has got the least money. Ties go
-   to the least funded cluster, region and GPU model, then to the lowest price for the book value.
+   to the least funded cluster, then region and GPU model, then the lowest price-to-book ratio.
 2. A cluster spends its part on its cheapest offers. The part is raised to meet a minimum order.
-3. A cluster drops out when it can spend no more: its offers, a holding limit or a cap run out.
+3. A cluster drops out when its offers run out, or when it reaches a holding limit or a cap.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ _ROUNDS: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class Seller:
-    """A seller: the shares that its wallet can deliver, and its holding in all its wallets."""
+    """A seller whose wallet can deliver `funds` shares. `holding` counts the shares in all of the
+    seller's wallets."""
 
     funds: int
     holding: int
@@ -39,7 +40,8 @@ class Seller:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSupply:
-    """A cluster's sell offers, cheapest first, and its holding limits. The buyer has `held`."""
+    """A cluster's sell offers, cheapest first, its holding limits, and the buyer's shares
+    `held`."""
 
     cluster: ClusterProfile
     offers: Sequence[CoveredOffer]
@@ -77,8 +79,8 @@ def allocate(
     cap_usd6: int,
     spent: Mapping[ClusterProfile, int],
 ) -> dict[ClusterProfile, list[Take]]:
-    """Choose the trades of a purchase, by cluster. Including the amounts already `spent`, they stay
-    within the budget, and within `cap_usd6` for each operator."""
+    """Choose the trades of a purchase, by cluster. The trades and the amounts already `spent`
+    together stay within the budget, and within `cap_usd6` for each operator."""
     totals = Counter[tuple[str, object]]()
 
     def count(cluster: ClusterProfile, usd6: int) -> None:

@@ -18,7 +18,8 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Mode
 
 
 class ListedShareLoanOffer(Model):
-    """An offer to lend against shares. Pass `maker` to `salt`, in order, to `ShareLoans.borrow`."""
+    """An offer to lend against shares. `ShareLoans.borrow` takes the fields from `maker` through
+    `salt`, in this order, as its `offer`."""
 
     offer_id: Hash
     maker: Account = Field(description="The lender.")

@@ -1,9 +1,10 @@
 """Requests to Ollama's own API.
 
 Ollama's OpenAI endpoints silently cut a prompt that does not fit into the context. Only its own API
-can be told to refuse such a prompt (`truncate`). It has no tokenizer endpoint either, so a prompt
-is counted by an answer of one token. Ollama caches the prompt, and does not process it again for
-the real answer.
+can be told to refuse such a prompt (`truncate`).
+
+Ollama has no tokenizer endpoint. To count a prompt's tokens, the gateway requests a one-token
+answer. Ollama caches the prompt, and does not process it again for the real answer.
 """
 
 from __future__ import annotations

@@ -124,14 +124,14 @@ class InferenceRequest:
     Attributes:
         endpoint: The upstream's endpoint.
         body: The bytes that the customer sent.
-        max_tokens: Maximum output of each answer; 0 for embeddings, and to fill the server's cache.
-            None if the customer set no limit.
+        max_tokens: Maximum output of each answer; None if the customer set no limit. It is 0 for
+            embeddings, and for a request that only fills the server's cache.
         answers: The number of answers, for all prompts together.
         wants_usage: Whether the customer wants the usage at the end of a stream.
         response: The original request, if it was made to the Responses API.
-        counted_input: The input tokens by the model server's own count; None if it was not asked.
+        counted_input: The model server's count of the input tokens; None if no count was requested.
         is_message: Whether the original request was made to Anthropic's Messages API.
-        template_tokens: What a server may add to the prompt, beyond a usual chat template.
+        template_tokens: Tokens that a server may add to the prompt, beyond a usual chat template.
         ignored_tools: The types of the offered tools that the model does not get.
         max_input: The most input tokens that the request can use.
     """
@@ -245,7 +245,7 @@ class InferenceRequest:
         """Build the body to send upstream. `model` is the server's own name for the model.
 
         `max_tokens` is the paid token limit, or None to send no limit. `is_counted` says that the
-        gateway has a tokenizer. Otherwise the body requests usage with every stream event.
+        gateway has a tokenizer. Without a tokenizer, the body requests usage in every stream event.
         """
         # Some servers reject null and empty values, options for tools without tools, or the default
         # response format, `text`.

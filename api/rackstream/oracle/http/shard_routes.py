@@ -1,4 +1,4 @@
-"""Endpoints for the shards of an epoch, for peers and auditors. They verify every answer."""
+"""Endpoints that serve an epoch's shards to peers and auditors, who verify every answer."""
 
 from __future__ import annotations
 

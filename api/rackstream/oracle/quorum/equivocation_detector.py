@@ -2,11 +2,11 @@
 
 1. Every signed report that this reporter sees is stored: proposals from peers, the peers'
    signatures under its own proposals, and reports on chain.
-2. After a new one, and every 30 s, it asks its peers for the signed reports of the last two
-   finished epochs. This finds a reporter that sends different reports to different peers.
-3. A report is stored only if a current reporter signed it. Because a malicious reporter could sign
-   any number of reports, each signer is limited: to epochs of the last day, to rounds up to the
-   next one, to MAX_REPORTS_PER_ROUND (two are a proof) and MAX_REPORTS_PER_EPOCH.
+2. After each new report, and every 30 s, this reporter asks its peers for the signed reports of the
+   last two finished epochs. This finds a reporter that sends different reports to different peers.
+3. A report is stored only if a current reporter signed it. A malicious reporter could sign any
+   number of reports, so storage is limited to the last day's epochs, and to rounds up to the next
+   one. MAX_REPORTS_PER_ROUND and MAX_REPORTS_PER_EPOCH also limit each signer.
 
 `/v1/equivocations` serves the proofs, in the form that the contract accepts.
 """

@@ -37,7 +37,6 @@ class RequestPlan:
 
     @property
     def requests(self) -> tuple[LlmRequest, ...]:
-        """The requests of all hours, in order."""
         return tuple(request for hour in self.hours for request in hour)
 
 

@@ -42,7 +42,6 @@ class PostedLoanOffer:
 
     @property
     def smallest_usd6(self) -> int:
-        """The smallest loan that can be taken."""
         return max(1, min(self.terms.min_usd6, self.left_usd6))
 
 
@@ -59,11 +58,11 @@ class LoanHistory:
     """One borrower's newest loan in a cluster. `entries` also has the events of earlier loans.
 
     Attributes:
-        offer: The offer that it was taken from.
+        offer: The offer that the loan was taken from.
         collected_at: When money last left the loan wallet; at first, when the loan began.
-        notice_ends_at: 0 unless it is open and called.
-        asked_until: When the borrower's price ends; 0 without one.
-        is_released: Whether shares were released after it was repaid.
+        notice_ends_at: The deadline for repaying an open loan that the lender has called; else 0.
+        asked_until: When the borrower's asking price for the shares expires; 0 without one.
+        is_released: Whether shares were released after the loan was repaid.
     """
 
     id: ShareLoanId
