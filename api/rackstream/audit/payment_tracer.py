@@ -1,10 +1,10 @@
 """Traces a payment from its receipt through the waterfall and the share's stream to its recipients.
 
 1. Verify the receipt: the gateway's signature, and the Merkle proof under a collection's root
-   (`ProvenReceipt`). Its source is not trusted.
+   (`ProvenReceipt`). The receipt's source is not trusted.
 2. Determine how much of the charge was paid. The collection's calldata and events show which part
-   of the requested amount the voucher paid for the cluster. Later vouchers of the channel pay a
-   shortfall in the same proportion. An x402 payment is traced by `x402_payment_tracer.py` instead.
+   of the requested amount the voucher paid for the cluster. Any unpaid rest is traced through later
+   collections in the same way. An x402 payment is traced by `x402_payment_tracer.py` instead.
 3. Subtract the platform fee and the model's royalty in proportion.
 4. Attribute the income to the levels of the waterfall and then to the share's holders, from their
    events and by the rules in `rackstream.domain.revenue`.
@@ -86,8 +86,8 @@ class PaymentTracer(TraceReader):
     # -- from the receipt to income ---------------------------------------------------------------
 
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
-        """Trace the payment from the payer to the waterfall. Returns how much of it each
-        IncomeReceived event holds, by log position."""
+        """Trace the payment from the payer to the waterfall. Returns the payment's part in each
+        IncomeReceived event, by log position."""
         receipt, root = trace.proven.receipt, trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
@@ -155,7 +155,8 @@ class PaymentTracer(TraceReader):
         return parts
 
     async def _work(self, receipt: PaidFor, works: Iterable[Work]) -> Work:
-        """Pick the work with the receipt's cluster and model, or else the cluster alone."""
+        """Pick the `Work` for the receipt's cluster and model, or else one for the cluster
+        alone."""
         for work in sorted(works):
             if work.cluster_id == receipt.cluster_id and work.model_id != NO_MODEL:
                 owner = await self._models.owner_of(work.model_id)
@@ -255,8 +256,8 @@ class PaymentTracer(TraceReader):
     async def _split(
         self, trace: TraceBuilder, incomes: dict[LogPosition, Fraction]
     ) -> dict[bytes, list[Fraction]]:
-        """Trace the payment through the waterfall. Returns how much of it each payout to the
-        holders' stream holds, grouped by transaction hash."""
+        """Trace the payment through the waterfall. Returns the payment's part in each payout to the
+        holders' stream, grouped by transaction hash."""
         cluster_id, to = trace.proven.receipt.cluster_id, trace.to.number
         waterfall = WaterfallAttribution()
         tranches: dict[Address, int] = {}

@@ -255,7 +255,7 @@ def is_behind(message: str) -> bool:
 
 
 def _retry_seconds(header: bytes | None) -> float:
-    """The pause that `Retry-After` asks for, in seconds or as a date. Without one, a second."""
+    """The pause that `Retry-After` gives as seconds or as a date. The default is one second."""
     text = (header or b"").decode("latin-1").strip()
     with suppress(ValueError):
         date = None if text.isdecimal() else parsedate_to_datetime(text)
@@ -271,12 +271,10 @@ def _redirected(url: str, location: str) -> str:
 
 
 def integer(quantity: str) -> int:
-    """Decode a JSON-RPC quantity (hex)."""
     return int(quantity, 16)
 
 
 def hex_bytes(data: str) -> bytes:
-    """Decode JSON-RPC data (hex)."""
     return bytes.fromhex(data.removeprefix("0x"))
 
 

@@ -1,16 +1,16 @@
 """Compiles a checkout's contracts with ape, if they differ from the newest release file.
 
-`releases/SOURCES` has a digest of the newest release file and of all inputs that gave it. While a
-checkout has this digest, nothing has to be compiled.
+`releases/SOURCES` has a digest of the newest release file and of the inputs it was built from.
+While a checkout matches this digest, nothing has to be compiled.
 
 Before a compilation this module removes stale contracts from ape's cache, for two reasons:
 
 - Ape recompiles a changed source, but not the sources that import it. After a change in a library
   or a base contract, the contracts that use it would keep their old bytecode.
-- A process that read the cache before a change writes the whole cache back afterwards.
+- A process that read the cache before a change later writes the stale contracts back.
 
-Before ape reads its cache, every contract is removed whose source or imports changed since the last
-compilation. If the cache is not the one that was written then, all contracts are removed.
+A contract is stale if its source or imports changed since the last compilation. If the cache itself
+changed since then, all contracts are removed.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ def _stale(root: Path, digests: Mapping[str, str], ape_cache: Path, mark: Path) 
 
 
 def _contracts_digest(ape_cache: Path) -> str | None:
-    """Digest of all contracts' source names and bytecodes in the cache; None if unreadable."""
+    """A digest of the cached contracts' source names and bytecodes; None if unreadable."""
     try:
         contract_types = json.loads(ape_cache.read_text())["contractTypes"]
     except (FileNotFoundError, ValueError, KeyError):

@@ -4,8 +4,8 @@ A comparison covers the account's shares, income and payment totals, and the spl
 income. A fixed number of comparisons run per minute: half for recently changed accounts, half for
 random accounts. An account that differs is compared again until it agrees.
 
-The index is final, the node's newest state is not. Both are therefore compared at the last block in
-the index, whose state every node still has.
+The index has only final blocks, so it lags behind the node. The contracts are therefore read at the
+index's last block, whose state every node still has.
 """
 
 from __future__ import annotations
@@ -37,8 +37,6 @@ _RECENT: Final = 256
 
 
 class ComparedAccount(NamedTuple):
-    """Identifies a holder's income account in one cluster."""
-
     cluster_id: ClusterId
     key: Earner
 

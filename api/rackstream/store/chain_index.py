@@ -31,8 +31,6 @@ from rackstream.types import Address, ClusterId, Digest
 
 @dataclass(frozen=True, slots=True)
 class IndexedBlock:
-    """A block's number, hash and Unix second."""
-
     number: int
     hash: Digest
     time: int
@@ -94,9 +92,9 @@ class IndexBatch:
 
     Attributes:
         blocks: The blocks with events, and the new position if there is one.
-        accounts: The account's state after each block that changed it.
+        accounts: Each account's state after each block that changed it.
         shares: Shares that were registered, with their cluster and the block.
-        progress: The next block of contracts that are read alone; None once they have caught up.
+        progress: For each contract being backfilled, its next block; None once it has caught up.
     """
 
     blocks: list[IndexedBlock] = field(default_factory=list)
@@ -242,8 +240,8 @@ class ChainIndexStore:
         return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
-        """Pick an account for a spot check: one of the first owner at or above the address `near`,
-        wrapping around. Returns None if there are no accounts."""
+        """Pick an account for a spot check. Its owner has the lowest address at or above `near`, or
+        else the lowest of all. Returns None if there are no accounts."""
         query = (
             "select cluster_id, owner, payee from income_accounts where until_block is null"
             " and owner = (select owner from income_accounts where until_block is null"

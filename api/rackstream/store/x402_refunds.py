@@ -1,6 +1,6 @@
 """Refunds of the unused part of x402 payments that were settled externally.
 
-Debts are not stored as rows. They are derived from such payments that have no refund yet.
+Debts are not stored as rows. They are derived from the payments that still lack their refund.
 """
 
 from __future__ import annotations

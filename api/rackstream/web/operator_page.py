@@ -48,8 +48,11 @@ class OperatorTask:
 
 @dataclass(frozen=True, slots=True)
 class DueCalls:
-    """The simulated results of a cluster's routine calls: epochs to finalise, the holders' part of
-    a distribution (None if it would fail), and whether a new specification is due."""
+    """The simulated results of a cluster's routine calls.
+
+    They show the epochs to finalise, the holders' part of a distribution (None if it would fail),
+    and whether a new specification is due.
+    """
 
     final_epochs: int
     for_holders: int | None

@@ -1,10 +1,10 @@
 """Recomputes each posted report from the agents' signed samples.
 
-1. The transaction that posted a report has its figures and signatures. More than two thirds of the
-   reporters of its set must have signed.
-2. A reporter names the batches of samples behind each cluster's figures. Their signatures, the
-   figures and the root of the samples are recomputed. In an attested cluster, every proof is
-   verified again, and no chip may count twice.
+1. A report's figures and signatures are read from the transaction that posted it. More than two
+   thirds of the report's reporter set must have signed.
+2. A reporter names the batches of samples behind each cluster's figures. The check verifies the
+   batches' signatures, and recomputes the figures and the samples' root. In an attested cluster,
+   every proof is verified again, and no chip may count twice.
 3. The report's Merkle root must commit to the posted figures and to these samples.
 4. The contract must count the posted figures, without energy if they were posted too late. It may
    count different figures only after a dispute.
@@ -371,8 +371,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Check a cluster's reported figures against a sample of its shards: no sum in the sample may
-    exceed the cluster's. That includes unavailable, idle and unbilled time."""
+    """Check a cluster's reported figures against a sample of its shards. No sum over the sample may
+    exceed the reported sum. This also holds for unavailable, idle and unbilled time."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}

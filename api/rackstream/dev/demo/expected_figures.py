@@ -4,12 +4,11 @@ This is an independent implementation of the rules in `rackstream.domain.telemet
 the demo detects errors there. It uses no samples, batches, agents or reporters:
 
 - A container is in service from its first to its last sample.
+- An epoch sees its own samples and those of the 300 seconds before it.
 - A sample is valid until the next one if that follows within 1.5 sampling intervals, otherwise for
-  one interval. The last sample visible in an epoch is valid for one interval. An epoch sees its own
-  samples and those of the 300 seconds before.
-- Energy is modelled as linear between idle and peak power, as a counter in whole millijoules. An
-  epoch's energy is the sum of the counter's differences between consecutive visible samples of
-  which the later one is in the epoch.
+  one interval. The last sample that an epoch sees is valid for one interval.
+- Energy is modelled as linear between idle and peak power, as a counter in whole millijoules. Each
+  sample in an epoch adds the counter's increase since the previous sample that the epoch sees.
 """
 
 from __future__ import annotations

@@ -24,8 +24,8 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """A vote on a proposal by the largest holder. The two largest holders vote for it, the third
-    votes against, and the rest abstain. With `refuses`, the three vote the other way."""
+    """A vote on the largest holder's proposal. The two largest holders vote for it, the third votes
+    against, and the rest abstain. With `refuses`, the three vote the other way."""
 
     def __init__(
         self,

@@ -1,15 +1,14 @@
 """Decides which GPUs of an attested cluster count in an hour.
 
 1. A GPU is *proven* if its chip signed the nonce of one of its agent's proofs for that hour.
-2. A cluster *claims* a chip with the chip's first proof since its manifest began to list the chip
-   without a break. The claim ends when the manifest drops the chip, or the cluster retires or takes
-   back its promise.
-3. A proven GPU is *admitted* if its cluster has the oldest claim. Ties go to the lower id. A chip
-   that has signed for two GPUs of one cluster counts for neither.
+2. A cluster *claims* a chip with the first proof after the cluster's manifest lists the chip. The
+   claim ends when the manifest drops the chip, or the cluster retires or stops being attested.
+3. A proven GPU is *admitted* if its cluster has the oldest claim. Ties go to the lower cluster id.
+   A chip that has signed for two GPUs of one cluster counts for neither.
 
-So listing somebody's chip gains nothing, and a lessee who makes a rented chip sign elsewhere does
-not hurt its cluster. Anybody can verify a claim from its proof. A new reporter or an auditor
-therefore needs no trusted table, and no cluster's report waits for another cluster's.
+So listing somebody else's chip gains nothing. A lessee who makes a rented chip sign elsewhere does
+not hurt the chip's cluster. Anybody can verify a claim from its proof, so a new reporter or an
+auditor needs no trusted table of claims. No cluster's report waits for another cluster's.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """A cluster's promise that its chips sign, and the level of assurance that follows from it.
 
 `gpuModel` ends in the chips' family: `B200+GB100`. Each GPU's name in the manifest ends in its
-chip's per-device identifier (PDI): `GPU-…+2921CE551E4EEDA3`. So the specification fixes the chips.
+chip's per-device identifier (PDI): `GPU-…+2921CE551E4EEDA3`. The specification therefore determines
+which chips must sign.
 """
 
 from __future__ import annotations

@@ -57,8 +57,8 @@ class GpuLease:
     """The state of a lease at one block.
 
     Attributes:
-        lessee: The account that rented it; `holder` has it now.
-        until_epoch: Lowered by an early end.
+        lessee: The account that first rented the GPUs. `holder` owns the lease now.
+        until_epoch: The end of the lease. Ending the lease early lowers it.
         ssh_key: The key that the holder published, not validated: see `parse_ssh_key`.
         placements, settlements: Oldest first.
     """
@@ -82,7 +82,6 @@ class GpuLease:
 
     @property
     def settled_until_epoch(self) -> Epoch:
-        """The first hour that is not settled."""
         return self.settlements[-1].until_epoch if self.settlements else self.from_epoch
 
     @property

@@ -1,8 +1,8 @@
 """A cluster's income of the last 30 days by payer, compared with the work of its GPUs.
 
 A payment is related if its payer is a declared related party, or if an officer of the cluster buys
-inference or a lease. An officer's direct payments are outside income: they count, but are shown
-separately.
+inference or a lease. An officer's payments straight to the waterfall are not related: they count as
+outside income, which is shown separately.
 """
 
 from __future__ import annotations
@@ -18,8 +18,7 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 WINDOW_HOURS: Final = 30 * 24
 STATEMENT_LAG_HOURS: Final = 35 * 24
-"""How long a statement sets the income rate after its period ends, while the next one is
-awaited."""
+"""After the last stated period of outside income ends, its rate is assumed for this long."""
 
 
 @dataclass(frozen=True)
@@ -28,17 +27,17 @@ class IncomeSources:
     whole hours and the current one.
 
     Attributes:
-        inference_usd6: Including the platform's fee and royalties.
+        inference_usd6: Inference income, including the platform's fee and royalties.
         payers, largest_bps: The number of payers, and the largest payer's part of the payments.
             Accounts that pass on income from outside do not count.
-        unknown_usd6: From payers behind a contract.
+        unknown_usd6: Income whose payer cannot be determined.
         unpaid_gpu_seconds: Busy time that was not billed, and that no income from outside covers.
             None if customers paid, but the agents do not report which time was billed.
-        covered_usd6, covered_gpu_seconds: The income from outside that is for the measured hours,
-            whenever it was paid, and the busy time in its periods.
+        covered_usd6: Outside income earned in the measured hours, whenever it was paid.
+        covered_gpu_seconds: Busy time in the periods that outside income was paid for.
         customers_usd6: What the cluster received from unrelated customers on chain.
-        excluded_usd6: Related income, and income from outside that is for other hours.
-        outside_rate_usd6: The outside income for `hours` hours, at the rate of its latest periods.
+        excluded_usd6: Related income, plus any outside income above `outside_rate_usd6`.
+        outside_rate_usd6: The latest hourly rate of outside income, multiplied by `hours`.
     """
 
     hours: int
@@ -155,7 +154,7 @@ def income_sources(
 def unrelated_payments(
     payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
 ) -> list[Payment]:
-    """The payments that count as income: statement lines, and payments by unrelated payers."""
+    """The payments that count as income: those that state a period, or have unrelated payers."""
 
     def is_related(payment: Payment) -> bool:
         is_own = payment.payer in officers and payment.source is not Source.OUTSIDE

@@ -1,14 +1,14 @@
-"""The messages that transfer a large manifest. Each message is a manifest of at most 4,096 GPUs
-with more keys.
+"""The messages that transfer a large manifest. Each message is a manifest of at most 4,096 GPUs,
+plus the extra JSON keys below.
 
 | message | keys | GPUs |
 |---|---|---|
 | page to a reporter | `proof` | those under one node of the Merkle tree |
-| page from a reporter | `pages` | neighbours in the order of their agents |
+| page from a reporter | `pages` | consecutive GPUs, sorted by agent |
 | difference | `base`, `root`, `removed` | those that the manifest `base` lacks |
 
-Anybody may send a page. Its proof leads to the root on chain, so a reporter keeps no false page,
-and a stranger cannot spoil an upload.
+Anybody may send a page. A reporter checks the page's proof against the root on chain, so a stranger
+cannot spoil an upload with a false page.
 """
 
 from __future__ import annotations

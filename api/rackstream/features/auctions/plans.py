@@ -153,7 +153,7 @@ def withdrawal(sale: Sale, bidder: Address) -> Step:
 
 
 async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) -> Step | None:
-    """Return the stablecoin approval for a bid, less the bidder's refundable balance."""
+    """Return a stablecoin approval for the bid amount minus the bidder's refundable balance."""
     missing = usd6 - sale.refundable_usd6.get(bidder, 0)
     return await platform.approval(bidder, sale.auction, missing) if missing > 0 else None
 

@@ -27,7 +27,7 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""No wholesale price is this high. The limit shows that "8,512" ct/kWh means 8.512, not 8512."""
+"""No wholesale price is this high. So "8,512" ct/kWh must mean 8.512, not 8512."""
 
 _DISPATCH_SECONDS: Final = 300
 """Markets price five-minute intervals. The New York market (NYISO) adds prices in between."""
@@ -43,7 +43,7 @@ class PowerPrices:
 
     Attributes:
         notes: What the user should know about how the file was read, in sentences.
-        sources: The row of each time, with its zone and its price in the file's unit.
+        sources: For each time, a description of its row in the file, with zone and original price.
     """
 
     by_time: Mapping[int, Fraction]

@@ -270,7 +270,7 @@ async def get_share_loan_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
     """Returns the open offers to lend against a cluster's shares: public ones, then reserved ones,
-    then unfunded ones, each by rate. Pages of different blocks can overlap or leave a gap."""
+    then unfunded ones, each by rate. Pages read at different blocks can overlap or leave a gap."""
     reading = await site_of(request).get(ChainReader).latest()
     cache = site_of(request).get(ShareLoanCache)
     offers = await cache.offers_in(reading.block, reading.known(cluster_id))
@@ -288,7 +288,7 @@ async def get_share_loans(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
     """Returns the loans against a cluster's shares: in auction, called, running, then repaid. Pages
-    of different blocks can overlap or leave a gap. For the cluster's own debt, see `/loans`."""
+    read at different blocks can overlap or leave a gap. For the cluster's debt, see `/loans`."""
     cache = site_of(request).get(ShareLoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans_in(reading.block, reading.known(cluster_id))
@@ -343,8 +343,10 @@ async def get_share_loan(
 async def get_account_share_loans(
     request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """Returns the loans that this investor's wallets took, then those that this address gave. Both
-    are sorted like a cluster's loans. Pages of different blocks can overlap or leave a gap."""
+    """Returns the loans that this investor's wallets took, then those that this address gave.
+
+    Both are sorted like a cluster's loans. Pages read at different blocks can overlap or leave a
+    gap."""
     account = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     cache = site_of(request).get(ShareLoanCache)

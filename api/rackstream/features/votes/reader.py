@@ -60,8 +60,8 @@ class NoVote(NotFound):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """The contracts through which a cluster's holders vote. `is_sponsor` is true before release
-    0.4.0, where their voting contract acts as the sponsor."""
+    """The contracts through which a cluster's holders vote. `is_sponsor` means that the voting
+    contract acts as the cluster's sponsor, as it does before release 0.4.0."""
 
     cluster_id: ClusterId
     vehicle: Vehicle
@@ -114,7 +114,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A call that holders must object to, or whose objection expires soon, at `lapses_at`."""
+    """A call that needs the holders' objection. An earlier objection expires at `lapses_at`."""
 
     cluster_id: ClusterId
     call: PendingCall

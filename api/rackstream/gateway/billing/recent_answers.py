@@ -69,8 +69,8 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether this process has begun to serve a request with this receipt id. Comparing names
-        would not be enough: one x402 payment can be sent with several idempotency keys."""
+        """Whether this process has begun to serve a request with this receipt id. Comparing
+        idempotency keys is not enough: one x402 payment can be sent with several keys."""
         return self.name.receipt_id in self._answers.served
 
     def serve(self) -> None:
@@ -115,7 +115,7 @@ class Claim:
 
 @dataclass(slots=True)
 class _Turn:
-    """A lock shared by a request and its retries, and the number that hold or await it."""
+    """A lock shared by a request and its retries, with a count of its holders and waiters."""
 
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     requests: int = 0

@@ -1,9 +1,10 @@
 """Serves one paid request, from the held payment to the receipt.
 
-1. The payment holds the request's cost at the most expensive place where it can be served.
+1. The payment reserves the request's cost at the most expensive server that can serve it.
 2. The servers are tried in the fleet's order until one begins a successful answer. Until then
-   nothing is charged. If all are full, the request waits for a slot (`slots`).
-3. A whole answer is metered, settled if its payment needs that, charged and recorded, then sent.
+   nothing is charged. If all servers are full, the request waits for a slot (`slots`).
+3. A non-streamed answer is metered, charged and recorded before it is sent. A payment that needs
+   settling is settled before the charge.
 4. A stream is charged while it is sent (`streamed_answer`).
 """
 

@@ -67,7 +67,8 @@ class Slots:
 
     def share(self, server: Upstream, elsewhere: int, processes: int) -> None:
         """Record that other processes use `elsewhere` of the server's slots. This process may use
-        the rest, but at least an equal share, rounded up. Excess requests queue in the server."""
+        the remaining slots, and always its equal share, rounded up. Any excess queues in the
+        server."""
         server.elsewhere = elsewhere
         server.ceded = min(elsewhere, server.slots * (processes - 1) // processes)
         self._hand_out(server)

@@ -1,4 +1,4 @@
-"""Downloads the proofs behind a peer's shard, and the manifests that they need."""
+"""Downloads the chip proofs of a peer's shard, and the manifests needed to verify them."""
 
 from __future__ import annotations
 

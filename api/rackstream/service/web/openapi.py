@@ -31,7 +31,6 @@ class ProblemModel(Model):
 
 
 def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:
-    """Document an endpoint's error responses."""
     problem = {"schema": {"$ref": f"#/components/schemas/{ProblemModel.__name__}"}}
     return {
         status: {"description": HTTPStatus(status).phrase, "content": {MEDIA_TYPE: problem}}
@@ -53,10 +52,10 @@ def request_body(
 
 
 async def read_body(request: Request, limit: int) -> bytes:
-    """Read the request's body, which can be done once.
+    """Read the request's body, which can be done only once.
 
-    Raises Oversized if the announced length exceeds `limit`, before reading anything; without an
-    announced length, as soon as the body exceeds it. Raises Malformed if the body is incomplete.
+    Raises Oversized if the body exceeds `limit`. An announced length is checked before anything is
+    read. Raises Malformed if the body is incomplete.
     """
     announced = request.headers.get("content-length")
     if announced is not None:

@@ -2,9 +2,10 @@
 
 Paid requests need no limit, since each one costs the client money. A rejected request costs the
 service something, but the client nothing. Each client IP therefore has an allowance of rejected
-requests. It refills with time, and each paid request returns one, because many clients begin with
-an unpaid request to get the price. While the allowance is used up, all requests from that IP get
-429.
+requests. While the allowance is used up, all requests from that IP get 429.
+
+The allowance refills with time. Each paid request also adds one to it, because many clients first
+send an unpaid request to get the price.
 
 Behind a proxy, the client IP is the one that the proxy reports (`X-Forwarded-For`), if uvicorn
 trusts the proxy (`FORWARDED_ALLOW_IPS`; a proxy on the same machine is always trusted).
@@ -60,7 +61,6 @@ class Allowance:
         return max(0.0, full_at - self._now() - BURST_SECONDS + self._step)
 
     def use(self, address: str) -> None:
-        """Use one request of the allowance."""
         now = self._now()
         full_at = max(now, self._full_at.get(address, now)) + self._step
         # Concurrent requests can pass the check together. They cannot use more than the whole
@@ -70,7 +70,6 @@ class Allowance:
             self._full_at = {one: at for one, at in self._full_at.items() if at > now}
 
     def give_back(self, address: str) -> None:
-        """Return one request to the allowance."""
         if address in self._full_at:
             self._full_at[address] -= self._step
 

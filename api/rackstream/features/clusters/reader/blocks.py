@@ -1,12 +1,12 @@
 """Reads clusters and accounts from the contracts.
 
-1. `ChainReader.latest` finds the newest final block, once in each `cache_ms`.
+1. `ChainReader.latest` finds the newest final block, at most once every `cache_ms`.
 2. The `BlockReader` of that block reads what a page or an answer needs, and nothing else. All
    figures of a page are therefore from one block, and visitors share them.
 3. What never changes on chain is read once for all blocks: a cluster's share and its name.
 
-To the nodes, 32 calls are one request (`chain.batches`). A cluster takes about ten calls. An
-account takes one for each share that it may hold; `HeldClusters` says which these are.
+Up to 32 calls are batched into one request (`chain.batches`). A cluster takes about ten calls. An
+account takes one call for each cluster in which it may hold shares (see `HeldClusters`).
 """
 
 from __future__ import annotations

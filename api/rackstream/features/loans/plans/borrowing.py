@@ -34,7 +34,7 @@ _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 although the debt has grown."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""A new cluster may borrow more than its income covers if the loan has this many periods."""
+"""A new cluster may borrow beyond its income if the loan has at least this many periods."""
 
 
 @dataclass(frozen=True)
@@ -257,7 +257,7 @@ async def winding_up(
     """Build the call that sells and retires a cluster. `kind` is a `ProceedsKind` number.
 
     Raises Incoherent if the price would not repay the lenders when the auction or the notice ends.
-    Before release 0.5.0, a lower price is allowed if their loan is in default.
+    Before release 0.5.0, a lower price is allowed if a loan is in default.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     debt = (await vehicle.financing(block=NEXT_BLOCK)).debt_usd6

@@ -32,7 +32,7 @@ class Tools:
     """Parses a Responses API request's tools into functions. Raises InvalidInput.
 
     Attributes:
-        offered: The tools that the response repeats.
+        offered: The tool definitions to echo in the response.
         ignored: The types of the tools that are left out.
         calls: Maps each function name to the original tool's call type, name and namespace.
     """

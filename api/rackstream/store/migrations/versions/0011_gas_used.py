@@ -1,4 +1,4 @@
-"""Store the gas that each mined transaction used. Unknown for those mined before."""
+"""Store the gas that each mined transaction used. It stays unknown for older transactions."""
 
 from __future__ import annotations
 
