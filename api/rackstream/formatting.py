@@ -63,7 +63,6 @@ def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
 
 
 def exact_dollars(usd6: int) -> str:
-    """An amount in dollars with all six decimals."""
     return dollars(usd6, decimals=6)
 
 

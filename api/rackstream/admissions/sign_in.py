@@ -25,10 +25,10 @@ from rackstream.types import Address
 _VALID: Final = timedelta(minutes=15)
 _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
-"""The gas limit for a stranger's wallet code: enough to deploy it and check a passkey."""
+"""The gas limit for untrusted wallet code: enough to deploy the wallet and check a passkey."""
 _FIRST_ACCOUNT: Final = 2**16
-"""Lower addresses are refused, because they are reserved for precompiled contracts. One of those
-echoes its input, which can look like a valid signature check."""
+"""Lower addresses are reserved for precompiled contracts, so they are refused. One such contract
+echoes its input, which can look like the result "signature is valid"."""
 
 _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",

@@ -13,12 +13,12 @@ from typing import Any, Final, Literal
 from rackstream.types import Address
 
 NEXT_BLOCK: Final = "pending"
-"""The block at which plans are checked. On a quiet chain the newest block can be old, and
-attestations and lock-ups end with time."""
+"""Plans are checked against the pending block. On a quiet chain the newest block can be old, so it
+can miss that an attestation or a lock-up has expired."""
 
 SENDING_SECONDS: Final = 120
-"""The time allowed for reviewing, signing and mining a plan. A default hour in a plan is chosen so
-that it is still valid after this time."""
+"""The time allowed for reviewing, signing and mining a plan. If a planner chooses a start hour,
+that hour must still be valid after this time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,13 +33,13 @@ class Step:
     """Whether the contract that this step creates belongs in the deployment record."""
 
     spare_gas: int = 0
-    """Added to a signer's gas limit, for work that time alone can add before the step is mined."""
+    """Added to the gas limit, because the step can need more gas by the time it is mined."""
 
     wei: int = 0
     """The amount of the chain's coin to send. Only commands send coins."""
 
     nonce: int | None = None
-    """If set, the step fails once the account has sent anything else."""
+    """The transaction's fixed nonce, if any. The step fails if the account has already used it."""
 
 
 Party = Literal["holders", "lenders"]

@@ -30,9 +30,8 @@ class Block:
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """An event's raw log entry; `removed` is true after a reorganisation removed its block. `time`
-    is the block's Unix second, which newer nodes add; None if the node did not.
-    """
+    """An event's raw log entry. `removed` is true after a reorganisation removed its block. `time`
+    is the block's Unix time, or None if the node does not report it."""
 
     address: Address
     topics: tuple[bytes, ...]
@@ -47,10 +46,8 @@ class Log:
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
-    """The receipt of a mined transaction. `succeeded` is false if it reverted; `gas_price` is the
-    effective price in wei per gas. `l1_fee` is the price of its data on L1, in wei, which chains of
-    the OP stack charge in addition.
-    """
+    """The receipt of a mined transaction. `gas_price` is the effective price in wei per gas.
+    `l1_fee` is the extra fee in wei that OP Stack chains charge to store the transaction on L1."""
 
     tx_hash: bytes
     block_number: int

@@ -81,7 +81,7 @@ async def claim(
 def _say_claims(
     run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
 ) -> bool:
-    """Print each payment to `owner` in the events called `name`. Return whether there was any."""
+    """Print the payouts of `owner`'s income from the events called `name`. False if none exist."""
     from rackstream.formatting import price
 
     claims = []

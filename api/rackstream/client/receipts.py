@@ -34,8 +34,8 @@ class OwnReceipt:
     Attributes:
         leaf: The receipt's hash, as it is in the batch.
         is_open: The answer is still being sent, so the charge can increase.
-        batch_id: The batch that has the receipt on chain; None until there is one. The gateway
-            publishes its leaves under `/v1/batches/{batch_id}`.
+        batch_id: The batch whose Merkle root covers the receipt; None until there is one. The
+            gateway publishes the batch's leaves under `/v1/batches/{batch_id}`.
     """
 
     receipt: Receipt
@@ -48,8 +48,8 @@ class OwnReceipt:
 def receipts(
     http: httpx.Client, terms: Terms, signer: Signer, payer: Address
 ) -> Iterator[OwnReceipt]:
-    """Yield the receipts that `signer` may read, newest first. The payer's own key reads all of the
-    payer's receipts. A session key reads only those that it paid for.
+    """Yield the receipts that `signer` may read, newest first. The payer's own key can read all of
+    the payer's receipts. A session key can read only the receipts of its own payments.
 
     Raises GatewayUnavailable if the gateway does not answer, or answers with invalid receipts.
     """

@@ -6,11 +6,11 @@
 | `PAYMENT-SIGNATURE`, scheme `exact`           | an x402 payment, settled for this request        |
 | `Authorization: Bearer rk_…` (or `x-api-key`) | a session key; the gateway signs its charges     |
 
-Any other request gets a 402 response that lists the accepted payments. If a lock is needed, the
-client sends its consent with the voucher, and the request waits until the lock is confirmed.
+Any other request gets a 402 response that lists the accepted payments. If the gateway requires
+locked funds, the client sends its consent to a lock with the voucher. The request then waits until
+the lock is confirmed.
 
-An API key is used only while its request is served, to sign the charge and, if needed, a lock. It
-is never stored.
+An API key is never stored. It is used only during its request, to sign the charge and any lock.
 """
 
 from __future__ import annotations
@@ -158,8 +158,8 @@ class PaymentMethods:
     def _required(
         self, refusal: PaymentRefused, costs: Mapping[ClusterId, Cost], highest: Cost, url: str
     ) -> PaymentRequired:
-        """Build the 402 response's offers: a voucher, and x402 at each cluster where it is worth
-        the gas."""
+        """Build the 402 response's offers: one for a voucher, and an x402 offer for each cluster
+        whose price reaches the x402 minimum."""
         offers = [self.terms.voucher_offer(highest.least_usd6, refusal)]
         if self.exact is not None:
             offers += [
@@ -210,10 +210,10 @@ class PaymentMethods:
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
         """Build the key that identifies a request across retries.
 
-        It comes from the header `Idempotency-Key` or x402's extension `payment-identifier`; the
-        result is None without either. The payment alone cannot be the key, because an x402 payment
-        is public once settled. Raises InvalidInput, BadSignature or BadApiKey if the payment is
-        invalid.
+        The key comes from the header `Idempotency-Key` or x402's extension `payment-identifier`.
+        Returns None without either. The payment alone cannot be the key, because anybody can copy a
+        settled x402 payment from the chain. Raises InvalidInput, BadSignature or BadApiKey if the
+        payment is invalid.
         """
         header, text = headers.get(PAYMENT_SIGNATURE_HEADER), headers.get(IDEMPOTENCY_HEADER)
         if header is None:

@@ -42,7 +42,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """Return the keystore of the key's pending replacement if there is one, or else its own."""
+    """Return the keystore of the key's pending replacement, or else that of the current key."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 

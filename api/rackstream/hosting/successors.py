@@ -30,7 +30,8 @@ from rackstream.kit.cli.run import Run
 
 
 def ensure_keys(config: Config) -> None:
-    """Create missing keys. Raises ConfigurationError if a used gateway or agent key is lost."""
+    """Create missing keys. Raises ConfigurationError if the key of a gateway or agent that has
+    already run is missing."""
     for name in config.signers:
         is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
         if is_lost and name in ("gateway", "agent"):
@@ -49,7 +50,8 @@ def unlisted_agent(config: Config) -> list[str]:
 
 
 async def register_reporter(run: Run, config: Config) -> list[str]:
-    """Register the reporter's newest key. On one's own platform, also put it into the set."""
+    """Register the reporter's newest key. If this machine's owner runs the platform, also add the
+    reporter to the reporter set."""
     if "reporter" not in config.services:
         return []
     platform, owner, is_own = run.platform, run.address, config.platform is None

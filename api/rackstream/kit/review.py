@@ -1,7 +1,7 @@
 """Sorts a plan's terms into risks, protections and details, for the person who signs it.
 
-A term's first word gives its kind. "Warning" is a grave risk, "Caution" an ordinary risk, and
-"Protected" a check that the cluster passes. A promise that a cluster lacks is a grave risk too.
+A term's first words give its kind. "Warning" and "Lacks promise" mark a grave risk, and "Caution"
+an ordinary risk. "Protected" marks a check that the cluster passes.
 """
 
 from __future__ import annotations
@@ -43,7 +43,8 @@ class Review:
 
     @classmethod
     def of(cls, plan: Plan) -> Review:
-        """Sort a plan's terms into a review. Add the clusters' notices to the terms first."""
+        """Sort a plan's terms into a review. The terms must already include the clusters'
+        notices."""
         risks, protections, details = list[Point](), list[Point](), list[str]()
         names_cluster = len(set(plan.invests_in)) > 1
         for term in plan.terms:

@@ -6,9 +6,9 @@
    paragraph starts.
 3. The answer ends at the end of a paragraph.
 
-The training text is read as a circle, so every token has a follower. Each generated token follows
-its predecessor somewhere in the training text. Therefore `rackstream.domain.payments.tokenizer`
-counts as many tokens in an answer as were generated.
+The training text is read as a circle, so every token has a follower. Any two adjacent tokens
+of an answer are also adjacent in the training text, so they do not merge when the answer is
+tokenized again. `rackstream.domain.payments.tokenizer` therefore counts the same number of tokens.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ class Completion:
     """A generated text.
 
     Attributes:
-        pieces: The tokens as text; a stop text can cut the last one.
-        tokens: Number of generated tokens, including those of a stop text.
+        pieces: The text of each token. A stop string can cut the last one short.
+        tokens: The number of generated tokens, including those of a stop string.
     """
 
     pieces: tuple[str, ...]
@@ -83,8 +83,8 @@ class NgramModel:
         """Continue a prompt with at most `limit` tokens.
 
         Args:
-            temperature: 0: always the most frequent token; 1: in proportion to the counts.
-            stop: The text ends before the first of these.
+            temperature: 0 picks the most frequent token; 1 draws tokens by their frequency.
+            stop: The text ends just before the first occurrence of any of these strings.
             ignore_end: Continue after the end of a paragraph.
         """
         last = tuple(tokenize(prompt[-_LOOK_BACK_CHARS:])[1 - ORDER :])

@@ -1,6 +1,6 @@
-"""Chips that sign reports in NVIDIA's format, for the local chain and tests.
+"""Simulated chips that sign reports in NVIDIA's format, for the local chain and tests.
 
-Every key follows from a name, so anybody can make any simulated chip. They prove nothing.
+Their reports prove nothing: every key is derived from a name, so anybody can compute it.
 """
 
 from __future__ import annotations

@@ -176,8 +176,8 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     @property
     def attest_environment(self) -> dict[str, str]:
-        """The environment for `attest_command`. RACKSTREAM_ variables are removed: one may be a
-        key."""
+        """The environment for `attest_command`, without RACKSTREAM_ variables: they may hold
+        keys."""
         return {name: it for name, it in os.environ.items() if not name.startswith("RACKSTREAM_")}
 
     @property

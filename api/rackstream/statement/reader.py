@@ -3,9 +3,8 @@
 1. Find the shares that the holder ever had, or whose income was assigned to it.
 2. For each one, replay the events that change its income stream or the holder's part of it, and
    note what had been earned at each midnight (`domain/revenue/earned_income.py`). Shares in
-   the holder's loan wallets are its own.
-3. Compare the result with what the share contract itself reports. A node that lacks old events is
-   found that way.
+   the holder's loan wallets count as the holder's.
+3. Compare the result with the share contract's own figures, to detect a node that lacks old events.
 4. List the payments, with those of loans (`loans.py`, `share_loans.py`), and the trades.
 
 All contract state is read as of one block, so no archive node is needed.
@@ -53,8 +52,8 @@ _PARALLEL: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class _HolderWallets:
-    """The wallets whose income in one cluster is the holder's: their own and their loan wallets.
-    Each set includes lost wallets that were replaced."""
+    """The wallets whose income in one cluster belongs to the holder: the holder's `own` wallets,
+    and the loan wallets with `collateral`. Both sets include lost wallets that were replaced."""
 
     own: set[Address]
     collateral: set[Address]
@@ -365,9 +364,8 @@ class _History:
 
 
 def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]:
-    """The holder and the lost wallets whose shares it has received. Raises NotFound if the holder's
-    own wallet was replaced.
-    """
+    """Return the holder's wallet and the lost wallets that it replaced. Raises NotFound if the
+    holder's wallet was itself replaced."""
     family = {holder}
     for event in reversed(events):
         if event.name != "HolderRecovered":

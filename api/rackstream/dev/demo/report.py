@@ -71,7 +71,6 @@ def hour(at: int) -> str:
 
 
 def totals_of(end: Ending) -> ClusterFigures:
-    """Add up the figures of all epochs."""
     first = next(iter(end.figures.values()))
     every = list(end.figures.values())
     return ClusterFigures(
@@ -85,7 +84,6 @@ def totals_of(end: Ending) -> ClusterFigures:
 
 
 def print_report(result: DemoResult, output: Console) -> None:
-    """Print all tables and the conservation equation."""
     output.print(_financing_table(result))
     output.print(_epoch_table(result))
     output.print(_inference_table(result))
@@ -245,7 +243,7 @@ def tenths(value: int, unit: int) -> str:
 
 
 def gpus_in_words(result: DemoResult) -> str:
-    """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if the trace has more."""
+    """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if the trace exceeds the cluster."""
     count, recorded = result.scenario.opened.term("gpuCount"), len(result.trace.series)
     return f"{count:,} GPUs" if count == recorded else f"{recorded:,} GPUs, {count:,} at once"
 

@@ -91,7 +91,8 @@ class DemoOptions:
         epochs: Maximum number of replayed epochs.
         an_hour: Average number of requests per epoch.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
-        rent_usd6: Price of a leased GPU-hour, busy or not. Replaces `price_usd6` with the market.
+        rent_usd6: Price of a leased GPU-hour, busy or not. If set, the GPUs are leased through the
+            on-chain market, and this price replaces `price_usd6`.
     """
 
     trace: Path | None

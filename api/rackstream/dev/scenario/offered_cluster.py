@@ -63,7 +63,8 @@ _WEIGHTS: Final = (40, 25, 20, 10, 5)
 """Each investor's part of the offering, in per cent."""
 
 OPEN_DAYS, DELIVERY_DAYS, LATEST_DAYS = 30, 60, 100
-"""The length of the offering, then the days from its end to the delivery and to its deadline."""
+"""The days that the offering is open, and the days from its close until the GPUs are delivered and
+until the delivery deadline."""
 
 _REPORTER: Final = dev_accounts.REPORTERS[0]
 _NOTICE_DAYS: Final = 8
@@ -291,7 +292,8 @@ def install(offered: OfferedCluster) -> int:
 
 
 def accept_and_lend(offered: OfferedCluster) -> list[PlannedCall]:
-    """Plan the calls that accept the GPUs, pay for them and lend. Post the test's reports first."""
+    """Plan the calls that accept the GPUs, pay for them and fund the loans. The reports of the
+    acceptance test must be posted first."""
     calls = [call(ANYONE.address, offered.vehicle, "accept")]
     if offered.plan.on_order_bps < BPS:
         calls.append(call(ANYONE.address, offered.offering, "release", offered.cluster_id))

@@ -105,24 +105,24 @@ class LifePlan:
     """The numbers of a scenario.
 
     Attributes:
-        name: For headings.
-        months: From the acceptance of the GPUs on.
-        gpu_price_usd6: Of an installed GPU.
-        watts, idle_watts: What a rented GPU draws, and one that is not.
-        other_cost_usd6: Contracted cost of a GPU-hour besides energy.
-        reserve_bps: The part of what operator and lenders leave that is kept for replacements,
-            until the reserve has `reserve_target_usd6`.
-        on_order_bps: The part of the shares' money that the supplier gets with the order.
-        loans: By seniority.
+        months: The scenario's length, counted from the acceptance of the GPUs.
+        gpu_price_usd6: The price of one GPU, including installation.
+        watts, idle_watts: The power of a rented GPU, and of an idle GPU.
+        other_cost_usd6: The contracted cost of a GPU-hour, excluding energy.
+        reserve_bps: The reserve's part of the income that is left after operator and lenders are
+            paid. It applies until the reserve reaches `reserve_target_usd6`.
+        on_order_bps: The supplier's advance, as a part of the money raised from shares.
+        loans: The loans, most senior first.
         utilisation_bps: The part of the GPU-hours that is rented.
-        months_in_advance: Customers pay the rent of this many months at once, in advance; 0: each
-            month's at its end.
+        months_in_advance: The months of rent that customers prepay at once. With 0, they pay at
+            the end of each month.
         coverage_bps: Below this debt service coverage the trustee orders a cash sweep; 0: never.
-        resale_usd6: What a buyer pays for a GPU if a loan is in default; 0: nobody buys.
-        rivals_usd6: The bids for a GPU that the buyer outbids, lowest first.
-        returned_bps: None if the GPUs are delivered; otherwise the part of its deposit that the
-            supplier returns.
-        refused_sale_month: Sponsor and trustee want to sell for nothing, and the holders vote no.
+        resale_usd6: A buyer's price per GPU if a loan is in default; 0: nobody buys.
+        rivals_usd6: Losing bids per GPU in the auction, lowest first.
+        returned_bps: The part of the advance that the supplier returns if it fails to deliver.
+            None means that the GPUs are delivered.
+        refused_sale_month: The month in which sponsor and trustee propose to sell the cluster for
+            nothing. The holders reject the proposal.
     """
 
     name: str
@@ -264,11 +264,9 @@ class LifePlan:
         return sum(loan.principal_usd6 for loan in self.loans)
 
     def is_down(self, month: int) -> bool:
-        """Whether all GPUs are down in this month."""
         return self.outage is not None and self.outage.month <= month <= self.outage.vote_month
 
     def rent_usd6(self, month: int) -> int:
-        """The rent of a GPU-hour in a month."""
         if self.is_down(month):
             return 0
         return next((rent.usd6 for rent in reversed(self.rents) if rent.month <= month), 0)

@@ -65,12 +65,11 @@ class Distribution:
     """The amount that each level of the waterfall gets in one distribution.
 
     Attributes:
-        operator_usd6: For operating cost; negative if escrow is released.
-        tranches_usd6: By lender, without those that get nothing.
-        reserve_usd6: For the reserve; negative if a retired cluster's reserve is released.
-        holders_usd6: For the holders.
+        operator_usd6: Pays the operating cost. Negative if money held for that cost is released.
+        tranches_usd6: The amount for each lender. Lenders that get nothing are omitted.
+        reserve_usd6: Negative if a retired cluster's reserve is released.
         shortfall_usd6: Operating cost that no income covers yet.
-        final_cost_usd6: The operating cost of all resolved epochs, rounded down.
+        final_cost_usd6: The cost of all epochs whose energy can no longer change, rounded down.
     """
 
     operator_usd6: int
@@ -181,8 +180,11 @@ class WaterfallReplay:
             self.tranches_usd6[tranche] = self.tranches_usd6.get(tranche, 0) + amount
 
     def operator_due(self, at: int) -> tuple[int, int]:
-        """Return the final operating cost, rounded down, and the total due at `at`, rounded up. The
-        final cost covers the resolved epochs. The total adds the maximum cost of the time since."""
+        """Return the final operating cost, rounded down, and the total due at `at`, rounded up.
+
+        The final cost covers the resolved epochs: those whose energy can no longer change. The
+        total adds the maximum cost of the time after those epochs.
+        """
         resolved = self._resolved(at)
         final = self._final_cost(resolved)
         if self._has_ended(at):
@@ -195,8 +197,9 @@ class WaterfallReplay:
     def next_reserve_epoch(self, at: int) -> Epoch:
         """Return the epoch whose reserve terms would apply after an update at `at`.
 
-        This is the first unresolved epoch. If the operator is paid for available time, it is the
-        first epoch that is not final, because a late report then still adds cost.
+        Normally this is the first epoch whose energy can still change. If the operator is paid for
+        available time, a late report can add cost to earlier epochs too. The result is then the
+        first epoch without final figures.
         """
         resolved = self._resolved(at)
         if self.pays_available_only:

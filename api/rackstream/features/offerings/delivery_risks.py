@@ -38,8 +38,8 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
 
 
 async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = True) -> list[str]:
-    """Return the warnings about refunds. If the signer `buys` shares or lends against them, the
-    list begins with the promises to holders."""
+    """Return the warnings about refunds. Set `buys` if the signer buys shares or lends against
+    them: the list then begins with the cluster's promises to holders."""
     reading = OfferingReader(platform).read(ClusterId(cluster_id), "latest")
     offering = await unless_broken(reading, ClusterId(cluster_id))
     promises = offering.promises.holders if offering and buys else ()

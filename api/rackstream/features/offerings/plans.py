@@ -111,8 +111,8 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Raise TransactionRefused if an investor may hold fewer shares than are `left` unsold, so that
-    the error names the tighter limit."""
+    """Raise TransactionRefused if the maximum holding per investor is below the `left` unsold
+    shares. The error then names the tighter of these two limits."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -153,8 +153,8 @@ async def refund(
 async def refund_all(
     platform: Platform, sender: Address, cluster_id: int, pay_lost_wallet: bool = False
 ) -> Plan:
-    """Plan all due refunds. A frozen investor's failed refund does not stop the others. If a refund
-    would go to a lost wallet, freeze that wallet instead, unless `pay_lost_wallet`."""
+    """Plan all due refunds. A frozen investor's failed refund does not stop the others. A lost
+    wallet is frozen instead of refunded, unless `pay_lost_wallet` is set."""
     offering = await _known(platform, cluster_id)
 
     async def step_for(investor: Address) -> Step | None:
@@ -218,9 +218,9 @@ async def evaluate_test(
 ) -> Plan:
     """Plan to evaluate an acceptance test that has ended. The plan is empty while the test runs.
 
-    A failing test gets another day, because it may still pass and a failure restarts it. If a
-    passed test has not been recorded as a delivery yet, the plan does that instead. Raises Conflict
-    while the supplier is being replaced.
+    A failing test gets another day to pass, because a recorded failure restarts the test. If a test
+    has passed but the delivery is not recorded yet, the plan records the delivery instead. Raises
+    Conflict while the supplier is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):
@@ -243,7 +243,7 @@ async def evaluate_test(
 async def pay_supplier(
     platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
 ) -> Plan:
-    """Plan to pay the supplier from the escrow. Raises Conflict while it is being replaced."""
+    """Plan to pay the supplier from the escrow. Raises Conflict if the supplier is changing."""
     await _paying_vehicle(platform, cluster_id, pay_old_payee)
     found = await read_offering(platform, cluster_id)
     # List the amount in the terms, so that the signer confirms it after the acceptance test.
@@ -253,7 +253,7 @@ async def pay_supplier(
 
 
 async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd6: int) -> Plan:
-    """Plan to return money to the escrow that the supplier had received from it."""
+    """Plan to pay back into the escrow money that the supplier has received."""
     totals = (await read_offering(platform, cluster_id)).totals
     if usd6 > (kept := totals.released_usd6 - totals.returned_usd6):
         raise ContractReverted("Offering_ReturnOutOfRange", {"amountUsd6": usd6, "limit": kept})

@@ -20,7 +20,8 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""Above this number of contracts, `client.follow` is not used, since its capacity is shared."""
+"""With more contracts than this, their events are not added to the client's shared event cache
+(`client.follow`), which has limited room."""
 
 _Events = tuple[DecodedEvent, ...]
 
@@ -33,10 +34,10 @@ _Bidders = Groups[Address, Address, None]
 
 @dataclass(frozen=True, slots=True)
 class Investments:
-    """An account's subscriptions and the facilities that it lent to, both by cluster.
+    """The clusters to which an account subscribed, and the loan facilities to which it lent.
 
-    `events` are its subscriptions, withdrawals, refunds and deposits, each with its cluster and
-    Unix second. `auctioned` are the clusters for which it has bid.
+    `events` are the account's subscriptions, withdrawals, refunds and deposits, each with its
+    cluster and Unix time. `auctioned` are the clusters for which the account has bid.
     """
 
     clusters: Sequence[ClusterId]
@@ -52,10 +53,8 @@ class _Contracts(NamedTuple):
 
 @dataclass(frozen=True)
 class _Subscribers:
-    """An index of each subscriber's events by cluster, and of each cluster's loans and Auction.
-
-    A cluster is added at its first subscription, because the registrar has checked it by then.
-    """
+    """An index of each subscriber's events by cluster, and of each cluster's loans and Auction. A
+    cluster is added only at its first subscription. By then the registrar has checked it."""
 
     clusters: Groups[Address, ClusterId, _Events] = field(default_factory=Groups)
     contracts: dict[ClusterId, _Contracts] = field(default_factory=dict)

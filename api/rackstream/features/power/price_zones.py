@@ -19,7 +19,7 @@ _SYNONYMS: Final = {
     "MEZ": "CET", "MESZ": "CEST",
 }  # fmt: skip
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
-"""These names mean local time in summer too, as at Nord Pool. Others are fixed offsets."""
+"""These abbreviations include summer time, as at Nord Pool. Others mean a fixed UTC offset."""
 
 _PLACE: Final = re.compile(r"[A-Z]\w+(?:/[A-Z][\w+-]+)+")
 _SPELLED: Final = re.compile(r"(?<!Australian )([ECMP])[a-z]+ ([SDPE])[a-z]+ Time")

@@ -2,10 +2,10 @@
 
 | task | due when |
 |---|---|
-| collect | the last collection is an interval ago, and it would move enough or end the loan |
+| collect income | the interval has passed, and the amount reaches the minimum or repays the loan |
 | lower an auction's price | the contract allows it, and the price would fall by at least 1 % |
-| release the shares | the loan is repaid, and they were not released since |
-| pay a lender | the stablecoin refused it before, and accepts it now |
+| release the shares | the loan is repaid, and its shares are not released yet |
+| pay a lender | the stablecoin refused an earlier payment to the lender, and would now accept it |
 
 Anybody can create many loans, so these tasks leave half of the keeper's gas budget to other tasks.
 """
@@ -29,7 +29,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class ShareLoanTasks(TaskFinder):
-    """Finds share loans whose income to collect, auction price to lower, or shares to release."""
+    """Finds due tasks for share loans: collecting income, lowering prices and releasing shares."""
 
     SEARCH_SECONDS = 60
     LOOP = "share-loans"

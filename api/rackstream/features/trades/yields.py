@@ -1,13 +1,13 @@
 """Computes a share's price and yield. Amounts are in 10⁻⁶ dollars.
 
-1. The income is what the waterfall assigned to the holders in the last 30 days. For a younger
-   cluster, and without the index, the period begins when the cluster went live. What related
-   parties paid is deducted, and so is income from outside that is for other days.
-2. The price is that at which $1,000 can be bought. Without such offers there is no price and no
-   yield: a past trade can be staged for the cost of gas.
+1. The income is what the waterfall assigned to the holders in the last 30 days. If the cluster is
+   younger, or the index is unavailable, the period begins when the cluster went live. Income from
+   related parties is deducted. So is outside income that pays for time beyond the period.
+2. The price is the ask price for $1,000 of shares. Without enough offers there is no price and no
+   yield. Past trades are ignored, because anybody can stage a trade for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.
-4. The write-off spreads the whole price over the rest of the hardware's life. It counts neither
-   the reserve nor a resale.
+4. The write-off spreads the price of all shares over the rest of the hardware's life. It ignores
+   the reserve and the hardware's resale value.
 """
 
 from __future__ import annotations
@@ -73,9 +73,11 @@ class ShareYield:
 
 @dataclass(frozen=True, slots=True)
 class PricedCluster:
-    """A cluster with its market prices and the income figures for its yield. `earlier_usd6` is the
-    holders' total income 30 days ago, or None if the yield is measured since going live. `income`
-    is None while it loads."""
+    """A cluster with its market prices and the income figures for its yield.
+
+    `earlier_usd6` is the holders' cumulative income as of 30 days ago. If it is None, the yield
+    covers the whole time since the cluster went live. `income` is None until it has loaded.
+    """
 
     cluster: ClusterPage
     quotes: Quotes

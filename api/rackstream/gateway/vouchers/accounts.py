@@ -1,10 +1,11 @@
-"""Caches payers and their channels: loads them from the database and the chain on first use, and
-refreshes them with every block.
+"""Caches payers and their channels: loads them on first use, and refreshes them with every block.
 
-Each payer is read under its own lock, and is registered before it is read, so that no event is
-missed and newer state is never overwritten by older. Channels are read before the balance that pays
-them: a collection in between makes the payer look poorer, never richer. Addresses without a session
-key and without money are not cached.
+A payer is registered before it is read, so that no event is missed. Each payer has a mutex, so that
+older state never overwrites newer state. Addresses without a session key and without money are not
+cached.
+
+A payer's channels are read before its balance. If vouchers are collected between the two reads, the
+payer then looks poorer, never richer.
 """
 
 from __future__ import annotations
@@ -47,8 +48,9 @@ _MAX_WAITING_NEW_PAYERS: Final = 256
 class Accounts:
     """Caches payers' balances and channels. `run` keeps them in sync with the chain.
 
-    `credit_usd6` and `lock_above_usd6` apply to each payer; see `ledger.Payer`. A lock counts after
-    `confirmations` blocks. `owns` says whether this process serves a payer.
+    `credit_usd6` caps each payer's unsecured debt. A channel that owes more than `lock_above_usd6`
+    needs locked funds, which count after `confirmations` blocks. `owns` says whether this process
+    serves a payer.
     """
 
     client: ChainClient
@@ -143,7 +145,6 @@ class Accounts:
         return Payer(payer, credit_usd6=self.credit_usd6, lock_above_usd6=self.lock_above_usd6)
 
     async def _read(self, channel: Channel) -> None:
-        """Read a channel's on-chain state."""
         place = channel.payer.address, channel.key, self.gateway
         state, confirmed = await self.payments.channel(*place), None
         if state.locked_usd6 and (depth := await self.depth()):
@@ -169,11 +170,8 @@ class Accounts:
             channel.spent_usd6 = stored.spent_usd6
 
     async def reload(self) -> None:
-        """Reload the channels' spent and promised amounts from the database.
-
-        A higher voucher in memory is kept, since its signature was checked. Raises
-        StoreUnavailable.
-        """
+        """Reload the channels' spent and promised amounts from the database. A higher voucher in
+        memory is kept, because its signature was already checked. Raises StoreUnavailable."""
         cached = dict(self._channels)
         stored = await self.store.channels(list(cached))
         # Channels that were added during the query were read after it.

@@ -1,8 +1,8 @@
 """Locks parts of payers' balances for their channels, if the operator requires it.
 
-1. A customer's signed consent is simulated, and queued if the contract would accept it. Each
-   channel keeps only its highest one. The request that sent it waits.
-2. The gateway's account sends the queued locks one at a time until the contract has them.
+1. A customer signs a consent to a lock. The lock is queued if a simulation shows that the contract
+   accepts it. Only each channel's highest lock stays queued. The customer's request waits.
+2. The gateway's account sends the queued locks to the contract, one at a time.
 3. Once a lock has enough confirmations, the waiting requests continue.
 
 The queue is not stored: a consent is not a debt, and after a restart the customer sends it again.
@@ -78,11 +78,9 @@ class ChannelLocks:
             _log.warning("lock is not confirmed in time", payer=lock.payer, key=lock.key)
 
     def queued_payers(self) -> set[Address]:
-        """Return the payers with a queued lock."""
         return {payer for payer, _ in self._queue}
 
     def _queued_usd6(self, place: tuple[Address, Address]) -> int:
-        """The amount that the channel's queued lock covers."""
         known = self._queue.get(place)
         return 0 if known is None else known[1].cover_usd6
 

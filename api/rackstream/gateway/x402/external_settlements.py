@@ -4,11 +4,11 @@ Such a payment is valid if:
 
 1. A successful transaction used the authorisation and moved its value to the named address.
    `AuthorizationUsed` without that `Transfer` is no payment.
-2. The settler was not involved: it splits its payments itself, once.
+2. It did not go through X402Settler, which has already split such a payment among its recipients.
 3. The transaction has enough confirmations, and is no older than `MAX_AGE`.
 
-The signed payment is then public, so whoever sends it first is served for it, as with any payment
-that is passed on. The unused part still goes back to the payer.
+The signed payment is public on chain, so the gateway serves whoever presents it first. Any unused
+amount is still refunded to the payer.
 """
 
 from __future__ import annotations

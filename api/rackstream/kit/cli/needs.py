@@ -1,4 +1,4 @@
-"""The requirements that a verb declares, such as a signer, and that its `Run` provides."""
+"""The requirements that a CLI command declares, such as a signer. Its `Run` provides them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 Check = Literal["code", "sources", "none"]
-"""The part of the deployment record that is compared with the chain before a verb runs."""
+"""How thoroughly the deployment record is compared with the chain before a command runs."""
 
 
 @dataclass(frozen=True)

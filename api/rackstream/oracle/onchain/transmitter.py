@@ -1,11 +1,11 @@
-"""Posts reports with a quorum, each once, and finalizes figures.
+"""Posts each report that has a quorum on chain once, and finalizes figures.
 
 For each report with a quorum, oldest epoch first:
 
 1. If the report is on chain with `confirmations` blocks on top, mark it as settled, whoever sent
-   it. This reads the state at that depth, so that a reorganisation cannot mislead.
-2. If the chain can no longer accept it (the set of reporters changed, or none of its clusters
-   expects the epoch any more), at the same depth, mark it as superseded.
+   it. Waiting for these blocks protects against reorganisations.
+2. If the chain can no longer accept the report, mark it as superseded, also after `confirmations`
+   blocks. This happens if the reporter set changed, or none of the clusters still needs the epoch.
 3. If it is on chain with fewer blocks on top, or the chain does not expect it yet, do nothing.
 4. Otherwise send it.
 
@@ -98,7 +98,8 @@ class Transmitter:
         self._is_idle = not unsettled and call is None
 
     async def has_forgotten(self, first_block: int) -> bool:
-        """Detect a database that has lost data: it lacks a report that this account posted."""
+        """Whether the database has lost data, as shown by a missing report that this account
+        posted."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.store.signed_with(account, nonce - 1):

@@ -1,10 +1,10 @@
 """Precomputes results for clusters whose epochs take long to compute.
 
-- `close`: computes an epoch as soon as it is closed, while the proposer does the same. A proposal
-  is then validated at once. This also stores the sums for metrics, under all rules.
-- `fold`: a minute after each period of five minutes, folds a large cluster's batches into blocks.
-  It pauses while the cluster's report is due. Only epochs with shards are folded: proposals of
-  earlier ones name batches by id.
+- `close` computes an epoch as soon as its samples are complete, so that a proposed report can be
+  validated at once. It also stores the sums for metrics, whichever rules apply to the epoch.
+- `fold` compresses a large cluster's batches into blocks, a minute after each five-minute period.
+  It pauses while the cluster's report is due. It skips epochs from before sharding began, because
+  their proposals refer to individual batches by id.
 """
 
 from __future__ import annotations

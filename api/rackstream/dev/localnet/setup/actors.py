@@ -60,8 +60,9 @@ class Actors:
 
     @asynccontextmanager
     async def recorded_after_checkpoint(self) -> AsyncIterator[None]:
-        """Record contracts deployed in this `with` block only after a checkpoint at its end. The
-        deployment record then never lists a contract that was lost in a crash."""
+        """Save the chain's state at the end of the `with` block, and only then add the new
+        contracts to the deployment record. The record thus never lists a contract lost in a
+        crash."""
         own = self.platform
         with TemporaryDirectory() as scratch:
             self.platform = Platform(own.client, own.deployment, Path(scratch), artifacts.current)

@@ -249,8 +249,8 @@ async def wallet_attestation(
 ) -> tuple[Address, dict[str, Any] | None]:
     """Return the loan wallet, and an attestation that admits it with the borrower's details.
 
-    The attestation is None if the wallet has it already. Raises NotFound unless the borrower, or
-    its replacement, is admitted now.
+    The attestation is None if the loan wallet is already admitted with these details. Raises
+    NotFound unless the borrower's current wallet is admitted.
     """
     identity = context.platform.identity
     wallet, holder = await context.contract.wallet_of(loan), await context.contract.holder_of(loan)
