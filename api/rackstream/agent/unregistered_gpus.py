@@ -1,16 +1,16 @@
 """Leaves out GPUs that are not registered for this agent.
 
 A reporter refuses a whole batch if it contains such a GPU, because the signature covers the whole
-batch. Then:
+batch. After such a refusal:
 
-1. Ask all reporters for this agent's list of GPUs. The GPU is left out if the lists of more than
-   half of them lack it or give it to another agent.
-2. Sign the batch and all later ones again without the GPU's samples. They keep their order, because
-   a reporter accepts no sample of an hour that an earlier batch has declared complete.
+1. Ask all reporters for this agent's list of GPUs. The GPU is left out if more than half of the
+   reporters do not list it for this agent.
+2. Sign the batch and all later ones again without the GPU's samples. Keep the batches in order,
+   because a reporter accepts no sample of an hour that an earlier batch has declared complete.
 3. Ask again when an hour begins, because the lists change only then.
 
-If the node was offline, the GPU may have been registered since. Then only its samples from before
-that hour are removed.
+If the node was offline, the GPU may have been registered after the batch was signed. Then only the
+samples from before the registration took effect are removed.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Epoch, GpuId
 _log = structlog.get_logger(__name__)
 
 ANSWER_SECONDS = 5.0
-"""Timeout for fetching a reporter's GPU list. Sampling waits for it when an hour begins."""
+"""Timeout for fetching a reporter's GPU list. The hourly fetch delays sampling."""
 
 CLOCK_TOLERANCE_MS = 60_000
-"""The maximum lag of a reporter's clock. For this long, it may serve the last hour's list."""
+"""A reporter's maximum clock lag: how long into an hour it may still serve the old GPU list."""
 
 
 async def request_gpus(
@@ -73,10 +73,10 @@ class UnregisteredGpus:
         self.left_out: frozenset[GpuId] = frozenset()
 
     async def leave_out(self, gpu: GpuId, delivery: Delivery) -> bool:
-        """Re-sign a batch refused because of `gpu`, and all later ones, without its samples.
+        """Remove `gpu`'s samples from a refused batch and all later ones, and sign them again.
 
-        Returns whether the batches were replaced. They are kept if most reporters list the GPU for
-        this agent, or do not answer. Raises OutboxUnavailable; then nothing is replaced.
+        Returns whether the batches were replaced. That needs most reporters to confirm that the GPU
+        is not registered. Raises OutboxUnavailable; then nothing is replaced.
         """
         samples = parse_batch(delivery.body).batch.samples
         epochs = {epoch_at_ms(sample.at_ms) for sample in samples if sample.gpu == gpu}

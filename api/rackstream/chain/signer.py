@@ -46,7 +46,7 @@ MINING_SECONDS: Final = 600
 """The longest time that a command waits for a transaction."""
 
 RESEND_SECONDS: Final = 30
-"""How often a command checks that the node still has a transaction that others wait behind."""
+"""How often a command checks whether the node has dropped a transaction that blocks later ones."""
 
 _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
@@ -250,10 +250,10 @@ async def send_plan(
     observer: Observer | None = None,
 ) -> Sent:
     """Simulate a plan, then send its steps. If `plan` is a planner function, it is called again
-    after each round until it has no `later` steps.
+    after each round, until it returns a plan without `later` steps.
 
-    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. An
-    independent plan continues after a failed step, and raises StepsFailed at the end.
+    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. If
+    `plan.is_independent`, a reverted step does not stop the rest; StepsFailed is raised at the end.
     """
     observer = observer or Observer()
     sent, failures = Sent(), []

@@ -3,11 +3,11 @@
 1. Find what is due (`finders.py`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_s`.
    The first keeper does the task, and the others find that it is no longer due.
-3. Send the transaction if the fees of the last 24 hours leave room for it, and keep it going until
-   it is mined.
+3. Send the transaction if the gas budget for the last 24 hours allows it, and follow it up until it
+   is mined.
 
 A process that is killed loses nothing: due tasks are read from the chain, and a transaction is
-stored before it is sent. Doing a task twice costs gas and moves no money twice.
+stored before it is sent. A repeated task costs gas, but never pays twice.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Recorded traces of language-model requests. Rows and columns may be in any order.
 
-A row with no or 0 tokens is no request; such rows are counted. The trace is rejected, with the row
-and the violated rule, if a field is invalid or out of range. Requests with equal times keep the
+Rows with a missing or zero token count are skipped and counted. An invalid or out-of-range field
+rejects the whole trace; the error names the row and the rule. Requests with equal times keep the
 file's order.
 """
 
@@ -100,8 +100,8 @@ class LlmTrace:
 
     Attributes:
         name: The file's name, or `self-made`.
-        rows_without_tokens: The number of rows that are no request, because tokens are missing.
-        doubts: Sentences about other skipped rows, and units that may have been misunderstood.
+        rows_without_tokens: The number of rows skipped for a missing or zero token count.
+        doubts: Warnings about other skipped rows, and about units that may have been misread.
     """
 
     name: str
@@ -111,7 +111,6 @@ class LlmTrace:
 
     @property
     def span_us(self) -> int:
-        """The time from the first request to the last."""
         return self.requests[-1].at_us
 
     @property

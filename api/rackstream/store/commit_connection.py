@@ -6,8 +6,8 @@ COMMIT. On a busy machine each of them waits for the CPU.
 After a connection was lost, the server may still execute statements that were sent on it, at any
 later time. Each connection therefore acquires an advisory lock first, which the server releases
 only when it has finished with the connection. Until then, no new connection can write, and no
-reader can acquire the lock (`Database.settled`). The server ends the connection when it is silent,
-so that the lock is not held for ever.
+reader can acquire the lock (`Database.settled`). The server ends a silent connection, so that the
+lock is not held for ever.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class CommitConnection:
         admit: Callable[[WatchedConnection], Awaitable[None]],
         lock_key: tuple[int, int],
     ) -> None:
-        """`connect` opens a connection in autocommit mode. `admit` raises if it may not write."""
+        """`connect` opens an autocommit connection. `admit` raises if writing is not allowed."""
         self._connect = connect
         self._admit = admit
         self._lock_key = lock_key

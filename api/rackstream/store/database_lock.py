@@ -12,8 +12,8 @@ which depend on no clock:
 
 A write of the old holder is thus either finished before the new holder starts, or rejected.
 
-The processes of a gateway can share the lock (`SharedLock`). The same steps then apply to each of
-them, with keys of its own; the process that evicts it takes step 3 (`fence_absent`).
+The processes of a gateway can share the lock (`SharedLock`). The steps then apply to each process,
+with separate keys. Step 3 is taken by a process that evicts another (`fence_absent`).
 """
 
 from __future__ import annotations
@@ -250,9 +250,9 @@ class DatabaseLock:
 
 
 class SharedLock(DatabaseLock):
-    """A database lock that all processes of one gateway hold together. It excludes `DatabaseLock`.
+    """A lock that all processes of one gateway hold together. It conflicts with a `DatabaseLock`.
 
-    `keep` raises Conflict if the other processes evicted this one while it had lost the lock.
+    `keep` raises Conflict if this process lost the lock, and the others evicted it meanwhile.
     """
 
     _TRY_LOCK = "select pg_try_advisory_lock_shared(%s)"
@@ -275,10 +275,10 @@ class SharedLock(DatabaseLock):
 
 
 async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
-    """Cut off a process that no longer holds its `SharedLock`, by ending its writes.
+    """End the writes of a process that no longer holds its `SharedLock`.
 
-    Returns False if it still holds the lock. Otherwise it cannot get the lock back until
-    `transaction` ends.
+    Returns False if the process still holds the lock. Otherwise the process cannot get the lock
+    back until `transaction` ends.
     """
     query = "select pg_try_advisory_xact_lock(%s, %s)"
     if not await transaction.scalar(query, _PRESENCE_CLASS, process_id):

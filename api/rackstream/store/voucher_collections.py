@@ -144,7 +144,6 @@ class CollectionStore:
         return record_of(Collection, row)
 
     async def open(self) -> Collection | None:
-        """Return the collection in progress, or None."""
         rows = await self._database.rows(_OPEN)
         return record_of(Collection, rows[0]) if rows else None
 
@@ -195,7 +194,6 @@ class CollectionStore:
             await connection.execute(_WRITE_OFF, values | {"at_ms": at_ms})
 
     async def due_usd6(self) -> int:
-        """The sum of all uncollected charges."""
         return int((await self._database.read(text(_DUE))).scalar_one())
 
     async def give_up(self, collection: Collection) -> None:

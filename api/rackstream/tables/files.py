@@ -83,7 +83,7 @@ def open_tables(
 
 
 def _only_csv(file: BufferedReader) -> BufferedReader | None:
-    """Open the CSV file inside a zip archive. Returns None unless it is the only member."""
+    """Open the CSV file inside a zip archive. None unless the archive has only that file."""
     # Leave damage, passwords and unknown compression to the workbook reader to report.
     with suppress(zipfile.BadZipFile, RuntimeError, ValueError):
         archive = zipfile.ZipFile(file)

@@ -171,7 +171,7 @@ def _text(cell: Any, decimal_mark: str, shows_currency: bool) -> str:
 
 
 def _shown(value: float) -> str:
-    """Round a number to the 15 digits that spreadsheets show, unless it really has more."""
+    """Round to the 15 digits that spreadsheets show, if that removes only floating-point error."""
     if isinstance(value, int):
         return str(value)
     rounded = f"{value:.{_SPREADSHEET_DIGITS}g}"

@@ -3,9 +3,9 @@
 A receipt's status is not enough: a smart wallet's call can fail inside a transaction that succeeds.
 So a call counts as done only if the contract has emitted its event for this account.
 
-A hash is not enough either: a Safe returns one of its own, and a wallet that speeds a transaction
-up replaces it. So while the hash has no receipt, the new blocks are searched for that event, and
-for the transaction that cancels it.
+A hash is not enough either: a Safe returns a hash of its own, and speeding a transaction up changes
+its hash. So while the hash has no receipt, new blocks are searched for the event, and for a
+transaction that cancels the call.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ _SUBJECTS: Final[Sequence[str]] = (
     "proposalId",
     "data",
 )
-"""The call arguments that must equal the event's fields of the same name, if it has them."""
+"""Call arguments that must match the event, if the event has a field of the same name."""
 
 _SEARCHED_BLOCKS: Final = 2_000
 """The most blocks searched in one request. The browser's next request continues from there."""
@@ -253,8 +253,8 @@ async def get_obstacle(request: Request, address: str, calls: str) -> Response:
 async def _is_cancelled(
     client: ChainClient, sender: Address, nonce: int, since: int, last: int
 ) -> bool:
-    """Whether the wallet cancelled after block `since`, with an empty transaction to itself. Any
-    other use of the nonce proves nothing: the call may still be queued behind it."""
+    """Whether the wallet cancelled the call after block `since`, by an empty transaction to itself.
+    Any other transaction with this nonce proves nothing: the call may be queued behind it."""
     if await client.nonce_of(sender, last) <= nonce:
         return False
     while since + 1 < last:
@@ -308,7 +308,7 @@ def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
 async def _describe(
     platform: Platform, call: Call, events: Sequence[DecodedEvent], receipt: Receipt
 ) -> str | None:
-    """Describe a successful call from the account's own events. A bundle can have others too."""
+    """Describe a successful call from the account's events, ignoring other accounts in a bundle."""
     logs = [event.log for event in events]
     match call.contract.abi.name:
         case "ClusterShare" if events[0].name == "DelegateChanged":

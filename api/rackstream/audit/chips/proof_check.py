@@ -65,9 +65,9 @@ class ProofCheck:
     async def admitted(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, lines: bytes
     ) -> dict[GpuId, str]:
-        """Verify the proofs in `lines`, and return the PDI of each GPU that they admit in the
-        shard. An invalid proof admits no GPU. Raises NotFound if the manifest is missing,
-        Unavailable or ChainError."""
+        """Verify the proofs in `lines`. Map each GPU of the shard that they admit to its chip's id
+        (PDI). An invalid proof admits no GPU. Raises Unavailable, ChainError, or NotFound if the
+        manifest is missing."""
         judged = [await self._judged(line, epoch) for line in lines.splitlines()]
         valid = [proof for proof in judged if proof is not None]
         own = [proof for proof in valid if (proof.cluster_id, proof.epoch) == (cluster_id, epoch)]
@@ -77,8 +77,7 @@ class ProofCheck:
         return {claim.gpu_id: claim.pdi for claim in claims_in(own) if claim.gpu_id in admitted}
 
     def counted_twice(self, epoch: Epoch, pdis: list[str]) -> int:
-        """Record the chips that a report counted, and return how many were already counted that
-        hour.
+        """Record a report's chips, and return how many of them were already counted in that hour.
 
         Only this comparison reveals reporters that ignored another cluster's claim to a chip.
         """

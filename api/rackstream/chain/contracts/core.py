@@ -105,7 +105,7 @@ class MetricsOracle(Contract):
         return int(await self.read("disputeWindowSeconds", block=block))
 
     async def reporter_set_until(self, set_id: int, *, block: At = "latest") -> int:
-        """The Unix second from which reports of a reporter set are rejected."""
+        """The Unix time at which the oracle stops accepting this reporter set's reports."""
         return int(await self.read("reporterSetUntil", set_id, block=block))
 
     async def report_digest(self, header: ReportHeader, figures: Sequence[int]) -> bytes:
@@ -177,7 +177,8 @@ class ClusterShare(Contract):
         return StreamState(*await self.read("streamState", block=block))
 
     async def stream_ends(self, *, block: At = "latest") -> tuple[tuple[int, int], ...]:
-        """Return each active stream's end (in stream time) and its rate per second."""
+        """Return each active income stream's end and rate per second. The ends are in stream time,
+        which is Unix time unless the share supply was zero for a while."""
         ends, rates = await self.read_all("streamEnds", block=block)
         return tuple(zip(ends, rates, strict=True))
 
@@ -233,8 +234,8 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """Return the operator's total running cost twice: for final hours only (rounded down), and
-        with the maximum cost of all later hours added (rounded up)."""
+        """Return two totals of the operator's running cost. The first covers only final hours,
+        rounded down. The second adds the maximum cost of all later hours, rounded up."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 

@@ -66,7 +66,6 @@ class InferencePayments(Contract):
         return int(await self.read("inflowPausedUntil", block=block))
 
     async def royalty_owed_usd6(self, pay_to: Address, *, block: At = "latest") -> int:
-        """The royalties that `payRoyalty` would pay."""
         return int(await self.read("royaltyOwedUsd6", pay_to, block=block))
 
     def encode_collect(self, vouchers: bytes, works: Sequence[Work], root: bytes) -> bytes:
@@ -92,8 +91,8 @@ class InferencePayments(Contract):
     async def collect_call(
         self, tx_hash: bytes, gateway: Address
     ) -> tuple[Sequence[PackedVoucher], list[Work]] | None:
-        """Decode the vouchers and works of a `collect` transaction; None if it called something
-        else. Raises InvalidInput or UndecodableAnswer."""
+        """Decode a `collect` transaction's vouchers, and the (cluster, model) pairs that they pay.
+        None if it called another function. Raises InvalidInput or UndecodableAnswer."""
         calldata = await self.client.calldata(tx_hash, self.address)
         arguments = calldata and self.abi.functions["collect"].decode_arguments(calldata)
         if not arguments:
@@ -105,8 +104,8 @@ class InferencePayments(Contract):
     async def collected_parts(
         self, collected: DecodedEvent, events: Iterable[DecodedEvent]
     ) -> list[CollectedPart] | None:
-        """Split a VouchersCollected event by voucher and work. `events` are its transaction's.
-        Returns None and raises like `collect_call`."""
+        """Split a VouchersCollected event by voucher, cluster and model. `events` are those of the
+        same transaction. See `collect_call` for the errors and for a result of None."""
         call = await self.collect_call(collected.log.tx_hash, collected.fields["gateway"])
         short = {
             (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]

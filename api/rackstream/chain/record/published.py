@@ -1,15 +1,16 @@
 """Deployment records that are published at a URL, for investors and other parties without the file.
 
-A record from the network proves nothing by itself: its hashes come with it. Therefore:
+A record from the network proves nothing by itself, because a forger could also forge its hashes.
 
-1. Download the record. If its server cannot be reached, the verified copy is used.
-2. Compare it with the verified copy. A later record may add contracts, but change none.
-3. Verify what is new on the connected chain: its id, the code at each address, and that each
+1. Download the record. If its server cannot be reached, use the local copy (step 4).
+2. Compare the record with the local copy. A later record may add contracts, but change none.
+3. Verify what is new on the connected chain: the chain id, the code at each address, and that each
    contract was created from the code of a release (`verification.py`).
 4. Keep a verified copy in the user's data folder.
 
-Anybody can deploy the same contracts. Only the URL vouches that these are the right ones, so the
-first use shows an address to compare.
+Anybody can deploy the same contracts. Only the URL vouches that these are the right ones, so on
+first use the user is asked to compare the ClusterRegistry's address with the one that the issuer
+names.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ MAX_SECONDS: Final = 60
 """The time limit of the whole download."""
 
 _TIMEOUT_SECONDS: Final = 10
-"""The time limit for connecting, and between two parts of an answer."""
+"""The timeout for connecting, and for each read of the response."""
 
 _OWN_MACHINE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 

@@ -61,8 +61,8 @@ class Ending:
     """The state on chain at the end of the scenario.
 
     Attributes:
-        accounts: Of the holders' own wallets and the loan wallet.
-        exact: The income of each wallet according to the exact model.
+        accounts: The state of each holder's own wallet, and of the loan wallet.
+        exact: The income of each wallet as `StreamAttribution` computes it, without rounding.
     """
 
     at: int

@@ -2,8 +2,8 @@
 
 1. Before the first hour, each customer rents a third of the GPUs that run from the start, for all
    hours, and pays in advance. One GPU stays unleased, for the gateway.
-2. After each hour the reporters state what each lease lacked. The trace's gaps are the outages.
-   The contract refunds them, and the rest of the rent goes to the waterfall.
+2. After each hour the reporters state each lease's downtime, which comes from the gaps in the
+   trace. The contract refunds the downtime, and the rest of the rent goes to the waterfall.
 """
 
 from __future__ import annotations

@@ -11,14 +11,14 @@ For each epoch of the trace:
 4. Customers pay their leases for the measured billable GPU time. With a market, their prepaid
    leases are settled instead.
 5. The income is distributed, and the holders' part starts streaming.
-6. Until the GPUs pass the acceptance test, it is evaluated. Then escrow and lenders pay the
+6. The acceptance test is evaluated, until the GPUs pass it. Then escrow and lenders pay the
    supplier. From then on, the lenders' part of the income is booked.
-7. With a market, a holder borrows against shares, or their income repays that loan.
+7. With a market, a holder borrows against shares, or the shares' income repays that loan.
 8. A snapshot is taken.
 
-The node can die at any time and restart from its newest checkpoint. Anything with a deadline is
-therefore in a checkpoint before the clock moves on: x402 payments, which are valid for a minute,
-and reports. Extra blocks after each report make collections final for the gateway.
+The chain's node can die at any time and restart from its newest checkpoint. Reports and x402
+payments (valid for a minute) have deadlines, so they are saved in a checkpoint before the clock
+moves on. Extra blocks after each report make collections final for the gateway.
 
 After the last epoch the scenario waits until everything is on chain. Then the services stop, and
 two days pass in which the stream runs out and all holders and lenders claim.
@@ -61,7 +61,7 @@ checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
 """The empty blocks mined after each report, so that the gateway's collections become final."""
 _REQUESTS_A_CHECKPOINT = 100
-"""The requests sent between two checkpoints. Ten use x402, with up to two transactions each."""
+"""Requests sent between two checkpoints. Ten of them use x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04
@@ -359,8 +359,8 @@ class DemoScenario:
         """Move the clock past the end of `epoch` and wait until its figures are final.
 
         While waiting, advance the clock so that another reporter can replace a silent proposer. Do
-        so only after the task `selling` ends, or its payments would expire. Pause just before the
-        agents' deadline, so that a slow machine does not lose samples.
+        so only after the task `selling` ends, or its payments would expire. Stop the clock for a
+        while just before the agents' deadline, so that a slow machine does not lose samples.
         """
         patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
         started = time.monotonic()

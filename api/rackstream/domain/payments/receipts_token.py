@@ -1,10 +1,11 @@
-"""A signed request for a customer's receipts, as a bearer token.
+"""A signed request for a customer's receipts, as a bearer token that is valid for one gateway.
 
-A payer signs it for all of its receipts, a session key for its own. The gateway needs neither key.
+A payer's token gives access to all of the payer's receipts. A session key's token covers only the
+receipts that this key paid for. The gateway needs neither private key.
 
-Format: `rr_` and base64url of payer (20 bytes), signing key (20), Unix second at which it expires
-(5) and signature (65). The signature is valid for one gateway. That of a contract account can be
-longer, and only the account can check it (ERC-1271).
+Format: `rr_` and base64url of payer (20 bytes), signer's address (20), expiry in Unix time (5) and
+signature (65). A contract account's signature can be longer, and only that account can check it
+(ERC-1271).
 """
 
 from __future__ import annotations

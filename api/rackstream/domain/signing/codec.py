@@ -54,7 +54,7 @@ def reference_of(text: str) -> bytes:
 
 
 def gpu_id_of(uuid: str) -> GpuId:
-    """A GPU's id: keccak256 of its UUID in UTF-8. Recorded traces use the container's hash."""
+    """A GPU's id: keccak256 of its UUID in UTF-8, or of its `identity` in a recorded trace."""
     return GpuId(keccak256(uuid.encode()))
 
 

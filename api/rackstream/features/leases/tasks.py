@@ -3,10 +3,10 @@
 | task | due when |
 |---|---|
 | settle with a statement | enough hours are final, or the last one is, or the first is a week old |
-| settle without one | hours are overdue, and the reporters still agree on no statement |
+| settle without one | hours are overdue, and the reporters have not agreed on a statement |
 | end | the cluster retires before the lease's last hour |
-| pay a refund | the stablecoin refused it before, and accepts it now |
-| pass rent to the waterfall | the cluster's settlements are done, and it is enough or the last |
+| pay a refund | the stablecoin refused the transfer before, and accepts it now |
+| pass rent to the waterfall | no urgent lease task is left; the rent is large enough or the last |
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""Unsettled hours of this age are settled even if their rent is tiny. At twice this age, they can
-be settled without any refund."""
+"""Hours that have been unsettled for this long are settled even if their rent is tiny. After twice
+as long, they could be settled without any refund."""
 
 PARALLEL_LEASES: Final = 8
 

@@ -41,7 +41,7 @@ class Protection:
     text: str
 
     def term(self, cluster_id: int) -> str:
-        """Format the protection as a line in an order's terms. `Review` sorts by its first word."""
+        """Format the protection as a line of terms. `Review` sorts lines by their first word."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 

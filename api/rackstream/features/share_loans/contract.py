@@ -10,7 +10,7 @@ from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
 
 START_MULTIPLE: Final = 6
-"""The auction of collateral starts at this multiple of the most that was lent per share."""
+"""A collateral auction's starting price, as a multiple of the loan's limit per share."""
 
 
 class LoanOffer(NamedTuple):
@@ -97,6 +97,6 @@ class ShareLoans(Contract):
         return Address(await self.read("walletOf", *loan, block=block))
 
     async def holder_of(self, loan: ShareLoanId, *, block: At = "latest") -> Address | None:
-        """Return the borrower, or its replacement wallet. None while it is frozen or blocked."""
+        """The borrower's current wallet; None while that wallet is fully frozen or blocked."""
         holder = await self.read("holderOf", *loan, block=block)
         return None if holder == ZERO_ADDRESS else Address(holder)

@@ -359,8 +359,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """Yield offers until one is over FAR_PERCENT worse than the market price. Without a market
-    price, compare with the best offer. An order for a specific offer has no such limit."""
+    """Yield offers until one is more than FAR_PERCENT worse than the market price, or than the best
+    offer if there is no market price. An order that names an offer has no such limit."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6

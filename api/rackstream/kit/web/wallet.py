@@ -71,10 +71,10 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """Respond with a plan's next transaction for the wallet to sign, and the terms to review.
 
     If the answer says `hasMore`, the script requests the plan again after the step, with the
-    answer's `fields` in the query. `web/outcomes.py` must know the step's function.
+    answer's `fields` in the query. The step's function must be in `EVENTS` in `web/outcomes.py`.
 
-    The query's `signer` is the account that pays the network fee. With `batch`, its wallet sends
-    all `calls` at once (EIP-5792), and with `batch=sponsored` it can also use a paymaster.
+    The query parameter `signer` names the account that pays the network fee. With `batch`, the
+    wallet sends all `calls` at once (EIP-5792). With `batch=sponsored` it can also use a paymaster.
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
@@ -161,7 +161,6 @@ def wallet_answer(**content: object) -> Response:
 
 
 def parse_clusters(text: str) -> list[ClusterId]:
-    """Parse a comma-separated list of cluster ids."""
     parts = text.split(",")
     if not all(part.isascii() and part.isdecimal() and len(part) <= 10 for part in parts):
         raise Malformed("clusters", text, "cluster ids, separated by commas")

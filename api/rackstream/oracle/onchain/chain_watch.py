@@ -49,7 +49,6 @@ class ChainWatch:
         self._block_cache: dict[object, object] = {}
 
     def on_block(self, listener: Callable[[], None]) -> None:
-        """Call `listener` after every new block."""
         self._listeners.append(listener)
 
     @property

@@ -1,6 +1,6 @@
-"""Moves a cluster's old hours to the archive, and deletes those past the retention.
+"""Moves a cluster's old hours to the archive, and deletes those past the retention period.
 
-Both go through the hours in order, and stop at the first that is not final. To archive an hour:
+Both jobs work in order, and stop at the first hour that is not final. To archive an hour:
 
 1. Write its proposal and its manifest, so that an audit needs no reporter.
 2. For each shard, write the batches as a file, read it back and compare.

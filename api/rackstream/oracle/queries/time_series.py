@@ -43,8 +43,8 @@ MAX_SAMPLES: Final = 500_000
 """Samples that one request may cover: a few seconds of computation."""
 
 MAX_GPUS_FROM_SAMPLES: Final = 50_000
-"""The largest cluster that is computed from samples. More GPUs exceed MAX_SAMPLES in ten
-minutes."""
+"""The most GPUs for which figures are computed from samples. A larger cluster produces more than
+MAX_SAMPLES in ten minutes."""
 
 MAX_GPU_POINTS: Final = 1_000_000
 """The maximum GPUs × points in one request, which also limits the computation."""
@@ -79,8 +79,8 @@ class TimeSeries:
     ) -> list[Point]:
         """Compute a cluster's figures in steps of `step` seconds, from `start` to `end` or now.
 
-        The last one may be shorter. Raises OutOfRange, Incoherent or Oversized for an invalid or
-        too large request, UnknownCluster, GpuSetUnknown, or Unavailable.
+        The last step may be shorter. An invalid or too large request raises OutOfRange, Incoherent
+        or Oversized. Also raises UnknownCluster, GpuSetUnknown or Unavailable.
         """
         self._check(start, end, step)
         await self.watch.cluster(cluster_id)

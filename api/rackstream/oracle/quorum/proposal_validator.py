@@ -8,9 +8,9 @@ parentheses; those marked * are temporary, and the proposer asks again.
 2. The epoch is over by this reporter's clock (`not-over`*). The round differs from this reporter's
    by at most one, because clocks differ (`wrong-round`*).
 3. The epoch is the next one that the chain expects from each cluster (`not-next`).
-4. It was computed with the version of the rules that this reporter uses for the epoch
+4. The proposal was computed with the version of the rules that this reporter uses for the epoch
    (`other-rules`).
-5. It lists all batches with samples of the epoch that this reporter received in time (`omitted`).
+5. The proposal lists all of the epoch's batches that this reporter received in time (`omitted`).
 6. This reporter has all listed batches, or gets them from the proposer, and they are valid
    (`unknown-batch`*).
 7. Every agent has declared the epoch complete, or the deadline for it has passed (`not-closed`*).
@@ -18,7 +18,8 @@ parentheses; those marked * are temporary, and the proposer asks again.
 9. This reporter has not signed another report of these clusters in this epoch and round
    (`signed-another`).
 
-The refusal names the failing cluster with the lowest id. With shards, 7 is checked before 5 and 6.
+If several clusters fail, the refusal names the one with the lowest id. If the epoch has shards,
+condition 7 is checked before 5 and 6.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Removes the batches of final hours: those that are archived, and those past the retention.
+"""Removes the batches of final hours that are archived or past the retention period.
 
-Removing an epoch removes the batches that no later epoch needs: their last sample is before the
-next epoch's 300 s of lookback. Batches with samples before `since_ms` always stay, because epochs
-without shards name them by id.
+An epoch also reads the samples of the 300 s before it. Removing an epoch therefore keeps the
+batches that the next epoch still reads. Batches with samples before `since_ms` always stay: epochs
+before that time have no shards, and refer to their batches by id.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ _DELETE: Final = (
 
 
 class History(NamedTuple):
-    """How far a cluster's samples have been archived and deleted. Both epochs are exclusive."""
+    """The first epoch of a cluster that is not archived yet, and the first that is not deleted."""
 
     archived_until: int = 0
     deleted_until: int = 0

@@ -14,8 +14,8 @@ from rackstream.formatting import price
 from rackstream.types import Address
 
 _SPARE_GAS: Final = 200_000
-"""Extra gas for a distribution. If an hour ends before the transaction is mined, it also releases
-escrowed income and starts a stream. That can more than double the gas."""
+"""Extra gas for a distribution. If an hour ends before the transaction is mined, the distribution
+also releases escrowed income and starts a stream. That can more than double the gas."""
 
 
 async def plan_payment(
@@ -60,7 +60,7 @@ async def plan_distribution(platform: Platform, sender: Address, cluster_id: int
 
 
 async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
-    """Describe what a distribution would pay the holders now, and the running cost after it."""
+    """Describe what a distribution would pay the holders now, and the daily running cost."""
     await platform.cluster(cluster_id)
     return [
         f"holders would get {price(await holders_part(platform, cluster_id))}",

@@ -163,10 +163,10 @@ async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> Vehicl
 
 async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[VehicleCall]:
     """If `call` replaces the supplier, build calls that block deposits to loans that still pay the
-    old one.
+    old supplier.
 
-    This is needed before release 0.4.0, where a loan's payee cannot change. Loans with an active or
-    scheduled block are skipped, because another call would restart the notice period.
+    Before contract release 0.4.0, a loan's payee cannot change. Loans with an active or scheduled
+    block are skipped, because another call would restart the notice period.
     """
     if (payee := new_payee_of(call.data)) is None or await governance_of(vehicle):
         return []

@@ -148,7 +148,6 @@ class OfferingReader:
 
     @cached()
     async def loan_limits(self, vehicle: Address) -> dict[Address, LoanLimits]:
-        """The limits of a Vehicle's loans, which never change."""
         return await read_loan_limits(Vehicle(self._platform.client, vehicle))
 
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
@@ -267,7 +266,6 @@ class OfferingCache:
         self.reader = OfferingReader(platform)
 
     async def offered(self, reading: BlockReader) -> list[ClusterId]:
-        """The clusters that ever had an offering, by id."""
         return await self.reader.offered(reading.block.number)
 
     async def offering(self, reading: BlockReader, cluster_id: int) -> OfferingReading | None:
