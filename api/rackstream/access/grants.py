@@ -18,8 +18,8 @@ from rackstream.types import Epoch
 
 
 class AccessGrant(BaseModel):
-    """A lessee's access to this machine, which the hook gets as JSON. `ssh_key` is None if the
-    lease has no valid key. `until` is a Unix second."""
+    """A lessee's access to this machine. The configured hook program receives it as JSON. `ssh_key`
+    is None if the lease has no valid key. `until` is a Unix time."""
 
     model_config = ConfigDict(frozen=True, alias_generator=to_camel, populate_by_name=True)
 

@@ -20,8 +20,8 @@ _EVENT: Final = "data:"
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """A model's answer and its cost. `charge_usd6` is None if the gateway does not report it.
-    `finish_reason` is `length` if the answer was cut off at its token limit, as at OpenAI."""
+    """A model's answer and its cost. `charge_usd6` is None if the gateway does not report the cost.
+    As at OpenAI, `finish_reason` is `length` if the token limit cut the answer off."""
 
     text: str
     charge_usd6: int | None

@@ -26,8 +26,8 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """Port to listen on; 0 takes a free one and logs it."""
 
     poll_ms: int = Field(30_000, ge=10, le=3_600_000)
-    """Milliseconds between two checks for due transactions. Unless this is set, it is 90,000 on a
-    public chain."""
+    """Milliseconds between two checks for due transactions. On a public chain, the default is
+    90,000."""
 
     PUBLIC_POLL_MS = 90_000
 

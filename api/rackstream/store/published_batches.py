@@ -1,8 +1,8 @@
 """The public data of a gateway's batches: roots, transactions and leaves.
 
-A batch is published once it has a root: when it is formed or, for x402 payments that were settled
-in advance, when their usage is known. Given-up batches are not on chain and not published; their
-receipts are in a later batch.
+A batch is published once it has a root, usually when it is formed. A batch of x402 payments that
+were settled in advance gets its root when their usage is known. Abandoned batches are not on chain
+and not published; their receipts are in a later batch.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class Header:
     Attributes:
         separator: The character between cells.
         row: The header's row, from 1.
-        last_row: The row above the data: the header's, or one with units below it.
+        last_row: The last row before the data: the header row, or a row of units below it.
         names: All cells of the header.
         places: Where each wanted column may be. A usable column has exactly one place.
         titles: The texts above the header.
@@ -121,8 +121,8 @@ class Header:
         return f"column {name} is missing; the header is {self._shown}: {remedy}"
 
     def _score(self) -> tuple[bool, int, int, int]:
-        """Return a sort key. Complete headers rank highest, first by how usual their names are.
-        Incomplete ones rank first by the number of wanted columns that they have."""
+        """Return a sort key. Complete headers rank highest; among them, the most usual names win.
+        Incomplete headers rank by the number of wanted columns that they have."""
         found = {places[0].index for places in self.places.values() if places}
         ranks = sum(place.rank for place in self.required)
         if self.is_complete:

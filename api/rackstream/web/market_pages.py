@@ -111,7 +111,6 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
 
 @routes.page("/portfolio/{address}/market")
 async def get_account_market(request: Request, address: str) -> Response:
-    """An account's leases and its open offers."""
     owner = parse_address(address, "address")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))

@@ -1,8 +1,8 @@
 """Checks each collection of payments: vouchers, x402 payments, receipts and their roots.
 
-1. A gateway collects no more from a key than its vouchers allow, and allocates all of it to the
-   clusters. This is checked from the transactions alone.
-2. The root on chain is that of the leaves that the gateway publishes.
+1. A gateway collects no more from a key than the key's vouchers allow, and allocates the whole
+   amount to the clusters. This is checked from the transactions alone.
+2. The root on chain is the Merkle root of the leaves that the gateway publishes.
 3. The amount collected is at most the sum of the receipts under the roots (`charges.py`). Only
    payers have their receipts, so each payer can check only its own part.
 """
@@ -268,7 +268,6 @@ class ReceiptCheck:
 
 
 def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collection:
-    """Start a collection from its first event."""
     fields = event.event.fields
     settled = fields
     if event.name == "Allocated":

@@ -1,4 +1,4 @@
-"""The contract release of each contract in a deployment. A deployment keeps its releases."""
+"""The release of each contract in a deployment. A deployed contract's release never changes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.types import LOCAL_CHAIN_ID
 
 _METADATA_BYTES: Final = 53
-"""The compiler ends a contract's code with this many bytes, which have the hash of its sources."""
+"""The length of the metadata that ends a contract's code. It contains the hash of the sources."""
 
 
 @dataclass(frozen=True)
@@ -49,9 +49,9 @@ class DeployedReleases:
     def by_name(self) -> dict[str, Release]:
         """Map each contract's name to its release, including contracts that are not deployed yet.
 
-        A new deployment uses `for_new`. In an existing one, missing contracts come from the release
-        of the first recorded contract, or from `for_new` if that lacks them. New Vehicles always
-        come from `for_new`, since they work with every Offering.
+        A new deployment uses `for_new`. In an existing one, a missing contract comes from the
+        release of the first recorded contract, or from `for_new` if that release lacks it. New
+        Vehicles always come from `for_new`, since they work with every Offering.
         """
         recorded, current = self.deployment.contracts, self.for_new()
         first = next(iter(recorded.values()), None)

@@ -85,7 +85,7 @@ async def trace(run: Run, as_json: bool, **source: Any) -> None:
 @payment.stuck_options
 @click.option("--dry-run", is_flag=True, help="Only list the payments; needs no account.")
 async def sweep(run: Run, dry_run: bool, **search: Any) -> None:
-    """Forward a cluster's stuck payments to it, and fees to the treasury."""
+    """Forward stuck payments to their cluster, and fees to the treasury."""
     await (payment.list_stuck if dry_run else payment.sweep).call(run, **search)
 
 
@@ -115,9 +115,8 @@ async def models(
     fleet: Path | None,
     payout: bool,
 ) -> None:
-    """Register a model, set its royalty, pay it out, sign a statement about it. With --name alone:
-    show the model.
-    """
+    """Register a model, set or pay out its royalty, or sign a statement about the model. With
+    --name alone: show the model."""
     from rackstream.config_files import read_json
     from rackstream.features.payments.plans import register_model, set_royalty
 

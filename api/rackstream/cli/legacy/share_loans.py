@@ -95,8 +95,8 @@ _WITHOUT_RISK: Final = frozenset({"admit", "cancel", "collect", "release", "lowe
 async def share_loan(run: Run, **given: Any) -> None:
     """Lend or borrow against a cluster's shares, or buy the shares of a loan.
 
-    --cluster alone lists offers and loans, and with --borrower it shows one loan. The collateral
-    lies in a loan wallet, and its income repays the loan. If a transaction would be refused, the
+    --cluster alone lists offers and loans. Add --borrower to show one loan. The pledged shares are
+    in a loan wallet, and their income repays the loan. If a transaction would be refused, the
     command names the reason and signs nothing.
     """
     action = chosen_action(_ACTIONS, given)

@@ -1,8 +1,8 @@
 """The covenants of a loan to a cluster: how late it is, and how well income and hardware cover it.
 
 A loan's table gives the principal that may be outstanding after each period of 30 days, in 1/10,000
-of what was lent, with straight lines between. It starts when lending has ended. The contracts
-compute what is due in the same way (`contracts/finance/ILendingVault.sol`).
+of what was lent. Values in between are interpolated linearly. The table starts when lending ends.
+The contracts compute what is due in the same way (`contracts/finance/ILendingVault.sol`).
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ PERIOD_SECONDS: Final = 30 * 86_400
 YEAR_SECONDS: Final = 365 * 86_400
 
 INTEREST_SCALE: Final = BPS * YEAR_SECONDS
-"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so that it is an integer each second."""
+"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so a second's interest is an integer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Instalment:
-    """The amount due by the Unix second `due_at`, and the principal that is left then."""
+    """The amount due by the Unix time `due_at`, and the principal that is left then."""
 
     due_at: int
     amount_usd6: int
@@ -68,7 +68,7 @@ class DebtService:
         return max(debt_usd6 + interest_up(debt_usd6, self.rate_bps, lasting) - allowed, 0)
 
     def late_seconds(self, debt_usd6: int, now: int) -> int:
-        """Compute how far the loan is behind schedule. Beyond the grace period, it defaults."""
+        """Compute how late the loan is. It defaults if this exceeds the grace period."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
         low, high = 0, now

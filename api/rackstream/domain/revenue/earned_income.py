@@ -1,11 +1,10 @@
-"""Computes a holder's income from one share exactly as the contract does, at any past second.
+"""Computes a holder's income from one share token as the contract does, at any past second.
 
 `contracts/share/RevenueStream.sol` rounds in two places, and carries both remainders. This module
-repeats its integer arithmetic, so that the result agrees with the contract to the last fraction of
-a unit, without an archive node. Only the events that change the stream or the holder's own shares
-are needed.
+repeats the contract's integer arithmetic, so the results agree exactly. It needs no archive node,
+only the events that change the stream or the holder's own shares.
 
-`tests/model/stream.py` has the same stream in exact fractions, to check both.
+`tests/model/stream.py` has the same stream in exact fractions, to check module and contract.
 """
 
 from __future__ import annotations
@@ -54,7 +53,6 @@ class IncomeIndex:
         self.rates_by_end[end] = self.rates_by_end.get(end, 0) + rate
 
     def change_supply(self, now: int, change: int) -> None:
-        """Add issued shares, or remove burnt ones."""
         self._advance(now)
         if not self.supply:
             if self.rate:

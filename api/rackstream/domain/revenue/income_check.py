@@ -2,12 +2,12 @@
 
 1. Each payment is assigned to the days that it is for, in proportion to their busy time.
 2. A day's busy time is the measured time, raised if the day's energy shows more work.
-3. The compared days begin 71 days ago. Each of the last 41 days is tried as their end, because the
+3. The compared period begins 71 days ago. Each of the last 41 days is tried as its end, because the
    income for those days may not have arrived yet.
-4. The income `matches` if it reaches 60 % of the yardstick for one of these ends. It is `low` if it
-   does so for none, and the income of at least three days is due.
+4. The result is `matches` if, in one of these periods, income reaches 60 % of the expected rent
+   (`Yardstick`). Otherwise it is `low`, provided that the income of at least three days is due.
 
-The start is fixed, so an operator cannot pass for months with the payment for one good month.
+Only the period's end varies, so one good month's payment cannot pass the check for months.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 MIN_BPS: Final = 6_000
 MONTH_DAYS: Final = 30
 LATE_DAYS: Final = 31 + 10
-"""The longest usual delay of a day's income: a monthly statement comes ten days after its month."""
+"""The longest usual delay of income: a monthly statement comes ten days after the month ends."""
 
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
@@ -146,8 +146,8 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
     """Check whether the income in `days` is as high as `yardstick` predicts.
 
-    Without a yardstick, the month before is used. That can reveal a fall in income, but not an
-    income that was always too low.
+    Without a yardstick, the income of the month before the compared days serves as one. That can
+    reveal a fall in income, but not an income that was always too low.
     """
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)

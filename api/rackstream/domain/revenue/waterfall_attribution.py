@@ -3,10 +3,10 @@
 Dollars are fungible, so the attribution is a convention:
 
 1. Distributions are proportional. Every dollar in a distribution is divided among the levels in the
-   same ratio. A distribution contains all income since the previous one, and the money that it
-   releases from escrow and reserve.
-2. Waiting money is first in, first out. Escrow becomes final cost, or is released if a report shows
-   a lower cost, in the order in which it was set aside. The same applies to the reserve.
+   same ratio. A distribution contains all income since the previous one, plus any money released
+   from escrow and reserve.
+2. Waiting money is first in, first out. The oldest money in escrow is the first to become final
+   cost, or to be released if a report shows a lower cost. The reserve works the same way.
 
 Both rules depend only on totals. The traces of all payments therefore add up to the waterfall's
 totals exactly, and are independent of each other.

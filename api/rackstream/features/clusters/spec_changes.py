@@ -76,7 +76,6 @@ class Change:
         ]
 
     def warnings(self) -> list[str]:
-        """Warn of implausible values that the change introduces."""
         known = set(spec_warnings(self.before))
         return [warning for warning in spec_warnings(self.after) if warning not in known]
 

@@ -13,12 +13,12 @@ from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""How long before a deadline the calendar reminds. Two days suits the three-day deadline for
-delegating votes."""
+"""The calendar's reminders, as times before a deadline. The two-day reminder falls within the three
+days that holders have to delegate votes."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
 """Reminder times, in seconds after a warning starts. There are several, because a calendar may
-fetch the feed only once a day or week, and misses earlier reminders."""
+fetch the feed only daily or weekly, and misses reminders that were due before the fetch."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """The calendar shows these kinds of notice on their start date. Other notices without a deadline
@@ -26,7 +26,7 @@ appear on today's date."""
 
 _ENTRIES_KEPT: Final = 100_000
 _served_at: Final[dict[UUID, int]] = {}
-"""When this process first served each feed entry. It dates entries that have no time on chain."""
+"""When this process first served each feed entry. Entries without a time on chain get this date."""
 
 _LINE_OCTETS: Final = 75
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})

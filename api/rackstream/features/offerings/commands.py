@@ -116,9 +116,9 @@ async def subscribe(
 ) -> None:
     """Pay for shares of an offered cluster.
 
-    The money stays in escrow until the shares are sold. The supplier then gets the part that is due
-    on order, which can be lost, and the rest as GPUs pass a test. If a holding rule refuses, the
-    command says how many shares would pass, and nothing is paid.
+    The money stays in escrow until the shares are sold. The supplier then gets an advance, which
+    you can lose, and the rest as GPUs pass a test. If your subscription would break a holding rule,
+    the command pays nothing and says how many shares you can buy.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import (
@@ -175,8 +175,8 @@ async def refund(
 ) -> None:
     """Pay investors what an offering owes them.
 
-    It owes the price of shares that were not issued. If it failed, or not all hardware was
-    delivered, it also owes the money that the supplier did not get.
+    The offering owes the price of shares that were not issued. If the offering failed, or not all
+    hardware was delivered, it also owes the money that the supplier did not get.
     """
     from rackstream.chain.signer import StepsFailed
     from rackstream.features.offerings import plans
@@ -326,7 +326,7 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     """Pay the supplier what is due from the escrow.
 
     One part is due when the shares are sold, the rest as GPUs pass the acceptance test. If a test
-    has ended, this command evaluates it first. A test that would fail gets another day.
+    has ended, this command evaluates it first, but waits a day if the test would fail.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import read_offering

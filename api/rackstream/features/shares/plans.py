@@ -91,8 +91,8 @@ async def issue(
 ) -> Plan:
     """Plan to issue the shares that each wallet still lacks of its allocation.
 
-    Allocations are totals, so the same list can be used again, also extended or with higher
-    numbers. Raises Conflict if a wallet has received more: issued shares cannot be taken back.
+    Allocations are totals, so a list can be reused, even with more wallets or higher numbers.
+    Raises Conflict if a wallet has received more than its allocation: issues cannot be undone.
     """
     issued = await reader.read_issued(platform, cluster_id)
     missing: dict[Address, int] = {}
@@ -162,8 +162,8 @@ async def set_limits(
 ) -> Plan:
     """Plan to change holding limits. Tighter ones need notice once shares are issued.
 
-    Scheduled limits that the change does not mention stay scheduled, but their notice starts again:
-    the contract has one schedule for limits and one for countries.
+    Scheduled limits that the change does not mention stay scheduled. Their notice may start again,
+    because the contract has only one schedule for all limits, and one for all countries.
     """
     identity, share = platform.identity, await platform.share(cluster_id)
     rules = await reader.read_rules(platform, cluster_id)

@@ -1,7 +1,7 @@
 """The keeper releases expired pledges that still divert their owner's income.
 
-It skips those with little income. Other expired pledges only prevent their owners from selling, and
-the owners can release them.
+It skips pledges with little income. An expired pledge that diverts no income only prevents its
+owner from selling, and the owner can release it.
 """
 
 from __future__ import annotations

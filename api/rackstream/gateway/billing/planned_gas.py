@@ -13,7 +13,8 @@ from rackstream.gateway.billing.minimum_amounts import (
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_COLLECTIONS: Final = 24
-"""The most collections planned per day. It usually takes an hour's charges to justify one."""
+"""The most collections planned per day. A collection is usually worth its gas only after an hour of
+charges."""
 
 
 async def planned_day(collect_seconds: float) -> PlannedDay:

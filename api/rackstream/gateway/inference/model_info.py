@@ -7,9 +7,9 @@ OpenAI's protocol has no endpoint for counting, so each server needs its own:
 | vLLM, SGLang, `ngram` | `/tokenize` |
 | TGI | `/chat_tokenize`, `/tokenize` |
 | llama.cpp | `/apply-template`, then `/tokenize` |
-| Ollama | an answer of one token (`ollama`), so only for paid requests |
+| Ollama | a one-token answer (`ollama`); this uses GPU time, so only for paid requests |
 
-Servers of a model with a statement are also asked for its weights (`ReportedWeights`).
+If a model has an owner's statement, servers are asked which weights they run (`ReportedWeights`).
 
 Whatever a server does not report stays unknown.
 """

@@ -44,7 +44,6 @@ def receipt(accepted: Accepted) -> dict[str, object]:
 
 
 def figures(measured: ClusterFigures | Totals) -> dict[str, int | None]:
-    """The fields of `schemas.Figures`."""
     contracted = measured.contracted_gpu_seconds
 
     def share(part: int) -> int | None:

@@ -155,9 +155,9 @@ async def get_quality(
     how much of it came from declared related parties of the cluster's issuer or operator. Hours
     before the cluster's first epoch are listed only if there were payments.
 
-    Read from the chain at its newest block. At most 31 days, 5,000 payments, 50,000 declarations of
-    related parties and 30 s; one request at a time. `rackstream cluster quality` computes the same
-    without trusting this reporter.
+    The data is read from the newest block. A request is limited to 31 days, 5,000 payments, 50,000
+    declarations of related parties and 30 s. Only one request runs at a time. `rackstream cluster
+    quality` computes the same without trusting this reporter.
     """
     found = await reporter_of(request).revenue_audit.hours(ClusterId(cluster_id), hours)
     return responses.quality(ClusterId(cluster_id), found)
@@ -188,9 +188,10 @@ async def get_report(
     """Returns a cluster's figures for an epoch, with the reporters' signatures, the transaction,
     and the Merkle proof that links the figures to the root on chain.
 
-    With `gpu` and `atMs`, also the proof from that sample to the report's sample root: the two
-    proofs show on chain what was measured. With `gpu` alone, the proofs for the GPU's first and
-    last sample in service: their energy counters show what it used in the epoch."""
+    `gpu` with `atMs` adds the proof from that sample to the report's sample root. Together, the two
+    proofs show on chain what was measured. `gpu` alone adds proofs for the GPU's first and last
+    sample in service. Their energy counters show the GPU's energy use in the epoch.
+    """
     queries = reporter_of(request).queries
     if gpu is None and at_ms is not None:
         raise Malformed("gpu", gpu, "a GPU's id or UUID, which atMs requires")
@@ -224,8 +225,8 @@ async def get_gpus(
     ] = None,
 ) -> Response:
     """Returns the current manifest, or the one selected by `root` or `epoch`. A page has up to
-    4,096 GPUs. GPUs are sorted by id, but by agent in pages and in manifests of over 250,000
-    GPUs."""
+    4,096 GPUs. Pages, and manifests of over 250,000 GPUs, are sorted by agent. Other answers are
+    sorted by GPU id."""
     manifests, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
     if agent is not None and page is not None:
         raise Incoherent("the GPUs of one agent have no pages", value=page)

@@ -36,7 +36,7 @@ from rackstream.types import (
 MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 MAX_CLUSTERS_ASKED: Final = 256
-"""The maximum clusters in a request for batch ids. It keeps the URL below proxies' 8 KiB limit."""
+"""The most clusters per request for batch ids. This keeps the URL below proxies' 8 KiB limit."""
 
 MAX_BATCHES_ASKED: Final = 5_000
 MAX_LINES_BYTES: Final = 32 * 1024 * 1024
@@ -75,7 +75,6 @@ class Peer:
         return parse_ids(answer.get("batchIds"))
 
     async def batch(self, batch_id: Digest) -> bytes:
-        """Download a signed batch as JSON."""
         return await self._get(f"/v1/peer/batches/{to_hex(batch_id)}", limit=MAX_BATCH_BYTES)
 
     async def shard_roots(
@@ -112,7 +111,6 @@ class Peer:
         return ids
 
     async def proof(self, proof_id: Digest) -> bytes:
-        """Download a signed chip proof as JSON."""
         return await self._get(f"/v1/peer/proofs/{to_hex(proof_id)}", limit=MAX_PROOF_BYTES)
 
     async def shard_batches(

@@ -1,5 +1,4 @@
-"""Sends an account's transactions: each is stored before it is sent, and they are sent one at a
-time until they are mined.
+"""Sends an account's transactions one at a time, until each is mined. Each is stored first.
 
 Only processes that hold the database's lock send for an account, and they take turns. The caller
 repeats the call that it wants to be mined, and each time the sender takes one step:
@@ -7,13 +6,13 @@ repeats the call that it wants to be mined, and each time the sender takes one s
 1. If a transaction with the account's next nonce was already signed, the same bytes are sent again
    until it is mined. This is always safe, and it is also how a restarted process continues. It does
    not matter what that transaction was for: its nonce is taken.
-2. If it has not been mined after `REPLACE_SECONDS`, it is replaced by one with the same nonce for
-   the current call. The replacement pays more only if the node has the old one in its pool, or
-   demands more. If the node rejects the old one, the replacement pays the current market price.
-3. Otherwise, a transaction with the account's next nonce is signed, stored and sent. This happens
-   if none was signed yet, if another transaction used its nonce, if it reverted, or if there is a
-   gap before it. A call that was just mined is not signed again until all nodes have its block:
-   the caller may have asked one that lags.
+2. A transaction that is not mined after `REPLACE_SECONDS` is replaced by one with the same nonce
+   for the current call. The replacement outbids the old transaction only if the node has that in
+   its pool, or demands a higher fee. Otherwise the replacement pays the current market price.
+3. If no transaction has the account's next nonce, one is signed, stored and sent. This also retries
+   a call whose earlier transaction reverted, lost its nonce to another, or follows a nonce gap. A
+   call that was just mined is not signed again until all nodes have its block, because the caller
+   may have read a node that lags.
 
 Because transactions are sent one at a time, this process never leaves a gap in the nonces. If the
 service had another account before, that account's transactions stay recorded under it.
