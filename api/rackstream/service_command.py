@@ -69,7 +69,6 @@ def exit_status(run: Callable[[], int]) -> int:
 
 
 def clock_of(settings: FollowerSettings) -> Clock:
-    """Create the clock that the settings choose."""
     if settings.uses_chain_clock:
         return ChainClock(settings.rpc_urls[0], settings.chain_id)
     return SystemClock()

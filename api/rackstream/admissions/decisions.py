@@ -1,7 +1,7 @@
 """Accepts investors' applications, and records their approval or rejection.
 
-On chain, a newer attestation overrides a revocation. So each decision reads one block, and dates
-its attestation with that block's time. A later revocation then makes the attestation void.
+On chain, an attestation overrides any earlier revocation. So each attestation is dated with the
+time of the block that the decision read. A revocation after that block thus still takes effect.
 """
 
 from __future__ import annotations

@@ -178,8 +178,8 @@ async def _with_published_reporters(
 async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
     """Open the outbox, and retry while the disk is full or failing.
 
-    Raises ConfigurationError if it is another agent's or in use, and OutboxUnavailable if it cannot
-    be opened for a long time.
+    Raises ConfigurationError if the outbox is in use or belongs to another agent. Raises
+    OutboxUnavailable after retrying for `settings.exit_after_s` seconds.
     """
     give_up_at = time.monotonic() + settings.exit_after_s
     tries = 0

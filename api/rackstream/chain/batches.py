@@ -3,8 +3,8 @@
 Contract calls are compiled into a small EVM program, which `eth_call` runs like a contract
 creation. The node needs no extension, and nothing has to be deployed.
 
-A web page also follows a dozen kinds of events. `RecentBlocks` fetches the newest events of all
-kinds in one request, and shares the headers that reveal a reorganisation.
+Event queries are combined too: `RecentBlocks` fetches the newest events of all followed kinds in
+one request. It also caches the block headers that readers use to detect a reorganisation.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class _Call:
 class RecentBlocks:
     """Caches recent block headers and events up to `head`, so that many readers share requests.
 
-    `read` fetches the events of the first blocks of a range, and says how many blocks it covered.
+    `read` fetches a block range's events. It may stop early, and says how many blocks it read.
     """
 
     def __init__(self, head: Block, read: _Read) -> None:
@@ -79,14 +79,15 @@ class RecentBlocks:
         self._turn = asyncio.Lock()
 
     def keep(self, block: Block) -> None:
-        """Cache a header if it is settled or the head. Any other may belong to a fork."""
+        """Cache a header only if it is the head or is too deep to be replaced by a
+        reorganisation."""
         if len(self.headers) >= _MAX_HEADERS:
             self.headers.clear()
         if block == self.head or block.number <= self.head.number - SETTLED.min_blocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Add these events to the shared request. If it is full, drop all earlier ones first."""
+        """Add these events to the shared request. If the request is full, empty it first."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES

@@ -37,8 +37,8 @@ async def with_delegation(
 ) -> ContractReverted:
     """Add an explanation to `refusal` if the signer has a delegation (EIP-7702).
 
-    USDC, IdentityRegistry and HolderDesk check signatures by ERC-1271 for every account that has
-    code, even if its own key has signed.
+    A delegation gives the account code. USDC, IdentityRegistry and HolderDesk then let that code
+    check signatures (ERC-1271), and it can reject even those of the account's own key.
     """
     is_signature = refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
     is_signature |= "invalid signature" in refusal.message

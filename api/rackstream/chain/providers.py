@@ -4,8 +4,8 @@
   response, the next one in the list is tried. A valid response is final, even if it is an error.
 - If all nodes limit requests, the request waits as long as they ask, up to PATIENCE_SECONDS in all.
   If none can be reached, the caller gets an error within about a second.
-- The back ends of a load balancer lag, and answer for `latest` with their old state. So the head
-  never goes back for MAX_LAG, and a request that names a known block waits for a node that has it.
+- A node behind a load balancer can lag, and then answers `latest` with old state. So a lower head
+  is ignored for up to MAX_LAG, and a request for a known block waits until a node has that block.
 - A head that is older than MAX_HEAD_AGE_SECONDS is an error, unless the chain mines on demand.
 - `check` excludes nodes of another chain and nodes that are more than MAX_LAG behind the best one,
   and includes recovered nodes again.
@@ -123,7 +123,7 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """Return the seconds since the head's timestamp or first sighting, whichever is more."""
+        """The seconds since the head's timestamp, or since it was first seen if that is longer."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -138,8 +138,8 @@ class Providers:
         return head
 
     def _saw(self, number: int) -> int:
-        """Record a node's newest block number, and return `newest`. If no node confirms `newest`
-        for MAX_LAG, it is lowered, because a reorganisation has removed that block."""
+        """Record a node's newest block number, and return `newest`. If no node has reported that
+        height for MAX_LAG, assume a reorganisation and lower `newest` to `number`."""
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:
@@ -309,7 +309,7 @@ async def _newest_block(node: Node) -> int | RackstreamError:
 def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
     """Choose the error to raise, preferably a temporary one, so that the caller retries.
 
-    A node without old events is unlikely to get them, but a node that lags soon catches up.
+    A lagging node's error is preferred to one about missing old events: only the lag will pass.
     """
     return min(
         failures,

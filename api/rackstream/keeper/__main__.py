@@ -1,12 +1,12 @@
 """`rackstream keeper`: a keeper, configured by RACKSTREAM_KEEPER_…
 
-1. Read the settings, open the key, look up the contracts, take the port.
-2. Start PostgreSQL from its wheel, unless an address of one is given.
+1. Read the settings, open the key, look up the contracts, bind the port.
+2. Start the bundled PostgreSQL, unless a database address is configured.
 3. Work until SIGTERM or SIGINT.
 
-Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+Exit status: 0 stopped by a signal, 1 failed, 2 invalid settings.
 
-`rackstream keeper check` lists what would prevent a start, and exits with 1 if there is anything.
+`rackstream keeper check` lists problems that would prevent a start, and exits with 1 if any exist.
 """
 
 from __future__ import annotations

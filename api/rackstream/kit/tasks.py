@@ -1,7 +1,7 @@
-"""The keeper's tasks: transactions that anybody may send and somebody must.
+"""The keeper's tasks: necessary transactions that anybody may send.
 
 A feature's `tasks.py` subclasses `TaskFinder`, and `keeper/finders.py` lists the subclass. Finders
-simulate their steps, so that they repeat no rule of the contracts.
+simulate their transactions, so they need not duplicate the contracts' rules.
 """
 
 from __future__ import annotations

@@ -24,9 +24,9 @@ class PaymentState(StrEnum):
     """The state of a payment.
 
     TAKEN: reserved for a request that is being served. DUE: to be settled. SETTLING: in a batch.
-    SETTLED: settled by this gateway. EXTERNAL: settled externally, because somebody submitted it to
-    the stablecoin directly; the gateway owes a refund of the unused part, which it cannot credit.
-    FAILED: not paid; see `reason`.
+    SETTLED: settled by this gateway. FAILED: not paid; see `reason`. EXTERNAL: somebody submitted
+    it directly to the stablecoin, so the gateway must refund the unused part instead of crediting
+    it.
     """
 
     TAKEN = "taken"
@@ -53,8 +53,8 @@ _UNORDERED: Final = exact_payments.c.kind.is_(None)
 class SettlementKind(StrEnum):
     """The way in which a payment is settled.
 
-    SETTLE: after its usage is known. AHEAD: before that. PLAIN: by the stablecoin itself, because
-    it is not for a cluster of this gateway.
+    SETTLE: after its usage is known. AHEAD: before its usage is known. PLAIN: directly through the
+    stablecoin, because the payment is not for a cluster of this gateway.
     """
 
     SETTLE = "settle"
@@ -200,8 +200,8 @@ class ExactPaymentStore:
     async def accept(self, taken: AcceptedPayment) -> bool:
         """Store a payment; returns whether it was accepted.
 
-        A known payer and nonce are rejected, with one exception: a payment that failed and was then
-        settled externally is accepted again.
+        A second payment with the same payer and nonce is rejected. There is one exception: a
+        payment that failed and was then settled externally is accepted again.
         """
         auth = taken.authorization
         adding = insert_once(exact_payments).values(

@@ -81,7 +81,7 @@ class Rows:
         self.separator = self._header.separator
         self.titles = self._header.titles
         self.left_out: Counter[str] = Counter()
-        """The number of skipped rows and columns, by kind. Readers add theirs."""
+        """The number of skipped rows and columns, by kind. Callers add what they skip."""
 
     def notes(self) -> list[str]:
         """Return notes for the user on overridden units and on skipped rows and columns."""

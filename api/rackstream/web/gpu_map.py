@@ -52,7 +52,7 @@ class _Series(BaseModel):
 
 @dataclass(frozen=True)
 class GpuRow:
-    """A heat map row for one or more GPUs. Each hour has seconds in service, down and busy."""
+    """A heat map row for one or more GPUs. `hours` holds (in service, down, busy) seconds."""
 
     name: str
     uuid: str

@@ -29,8 +29,8 @@ class ShareLoanResult:
     """The loan at the end of the demo.
 
     Attributes:
-        payments: The Unix second and the amount of each repayment.
-        interest_usd6: The part of them that the contract booked as interest.
+        payments: The Unix time and the amount of each repayment.
+        interest_usd6: The part of the repayments that the contract booked as interest.
         surplus_usd6: Income of the loan wallet that was paid to the holder.
         released: Units of shares that returned to the holder.
         lender_gain_usd6: The growth of the lender's stablecoin balance.

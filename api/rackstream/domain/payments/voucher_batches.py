@@ -114,17 +114,16 @@ def breakdown_of(
     entries: Iterable[int],
     short_usd6: Mapping[tuple[Address, Address], int],
 ) -> list[CollectedPart]:
-    """Return the amount that each voucher paid for each of its works.
+    """Return the amount that each voucher paid for each `Work` (a cluster and model).
 
-    The contract ignores vouchers that allow no more than was collected before. They have no entry,
-    and their works can be missing. Raises Malformed if an entry has no voucher, or a voucher that
-    paid has a work outside the list.
+    The contract ignores a voucher whose amount is already collected. Such a voucher has no entry,
+    and may refer to a work that is not in `works`. Raises Malformed if any other voucher does so,
+    or if an entry has no voucher.
 
     Args:
-        works: The batch's list of works.
-        entries: The entries of VouchersCollected: payer, last 40 bits of the key, amount. They are
-            in the batch's order, which distinguishes two keys of a payer with the same last bits.
-        short_usd6: The missing amounts from VoucherShort, by payer and key.
+        entries: The entries of the event VouchersCollected: payer, last 40 bits of the key, amount.
+            If two keys of a payer end in the same bits, the entries' order tells them apart.
+        short_usd6: The amounts that payers could not pay (event VoucherShort), by payer and key.
     """
     waiting: dict[tuple[Address, int], list[PackedVoucher]] = {}
     for voucher in vouchers:

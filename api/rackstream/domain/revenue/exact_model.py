@@ -159,7 +159,7 @@ class LifeModel:
     # -------------------------------------------------------------- operating cost
 
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
-        """Report the next hours and their energy. GPUs that are down cost only their energy."""
+        """Report the next `hours`, each using `energy_wh`. GPUs that are down cost only energy."""
         self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
         self.hours += hours
         self.energy_wh += hours * energy_wh
@@ -227,13 +227,13 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Credit the holders at once: callers read the income only after the stream has ended."""
+        """Credit holders at once, not by the second: callers read only after a stream ends."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
 
     def sweep(self, is_on: bool, now: int) -> None:
-        """Turn early repayment from spare income on or off for the most junior unpaid loan."""
+        """Start or stop the cash sweep: spare income repays the most junior unpaid loan early."""
         last = next((loan for loan in reversed(self.loans) if loan.owed(now)), None)
         for loan in self.loans:
             loan.is_swept = is_on and loan is last
@@ -247,7 +247,7 @@ class LifeModel:
         return amount
 
     def give_back(self, now: int) -> None:
-        """Release money from the cushion to cover what operator and lenders are still due."""
+        """Release money from the optional reserve to cover what operator and lenders are due."""
         self.cushion_returned += min(
             self.cushion - self.cushion_returned, sum(self.short_usd6(now))
         )
@@ -295,7 +295,7 @@ class Payday(NamedTuple):
     """How one month's income was divided among operator, lenders, reserve and holders.
 
     Attributes:
-        coverage_bps: The month's DSCR; None without a payment due.
+        coverage_bps: The month's debt service coverage ratio; None if no payment was due.
         is_default: Whether a loan is in default, on the payday or the day before.
     """
 

@@ -48,8 +48,8 @@ class MeteredHour(NamedTuple):
 
 
 def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
-    """Yield a warning for each day whose energy does not match its work. `hours`, oldest first, are
-    split into days from the newest hour backwards."""
+    """Yield a warning for each day whose energy does not match its work. `hours` must be sorted
+    oldest first. They are grouped into 24-hour days, and the last day ends with the newest hour."""
     for end in range(len(hours), HOURS - 1, -HOURS):
         day = hours[end - HOURS : end]
         joules = 3_600 * sum(hour.figures.energy_wh for hour in day)
@@ -83,8 +83,8 @@ def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
 def sales_doubts(
     available_gpu_seconds: Mapping[Epoch, int], served_at: Iterable[int]
 ) -> Iterator[Doubt]:
-    """Find requests that were served in a final hour in which no GPU was available. The previous
-    hour must have had no available GPU either, because an answer or a sample can span two hours."""
+    """Warn of requests served although final figures show no available GPU in that hour or the hour
+    before. Both hours are checked because an answer or a sample can span two hours."""
     for epoch, count in sorted(Counter(map(epoch_at, served_at)).items()):
         if available_gpu_seconds.get(epoch) == 0 == available_gpu_seconds.get(Epoch(epoch - 1)):
             text = f"no GPU was available, but receipts show requests: {count:,}"

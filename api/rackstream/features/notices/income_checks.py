@@ -28,7 +28,8 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """Use the forecast's rent as the benchmark, falling each year as in the worst outlook."""
+        """Use the offering's forecast rent as the benchmark, with the worst case's yearly
+        decline."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None

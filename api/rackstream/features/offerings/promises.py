@@ -29,8 +29,8 @@ class Promises(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """One guarantee of the contracts, as text for users. `without` describes the risk in release
-    0.4.0, which lacks it. `older` describes the risk in earlier releases, if that differs."""
+    """One guarantee of the contracts, as text for users. `without` describes the risk in a release
+    that lacks the guarantee. If set, `older` replaces that text for releases before 0.4.0."""
 
     parties: str
     title: str

@@ -17,7 +17,7 @@ from rackstream.kit.cli.run import Run
 
 
 def directory_of(platform: Platform, connection: Connection) -> Directory:
-    """Return the platform's service directory. Without a platform file it has only stored URLs."""
+    """Return the service directory. It has only stored URLs unless a platform file is in use."""
     url = connection.deployments
     is_file = "://" in url and url.endswith(PATH)
     return Directory(platform.client, platform.oracle.address, url if is_file else None)

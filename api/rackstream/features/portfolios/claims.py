@@ -66,10 +66,8 @@ async def plan_dues(
 
 
 def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
-    """The kinds and amounts of the payments to the owner in a claim's logs.
-
-    Payments to others are skipped: collecting a loan also pays its loan wallet and its other party.
-    """
+    """Yield the kind and amount of each payment to `owner` in a claim's logs. The logs can also
+    hold payments to others, such as a loan wallet or a loan's other party. Those are skipped."""
     deferred = {tx_hash for tx_hash, _ in _decoded(logs, "ShareLoans", "PaymentDeferred")}
     repaid = {
         tx_hash: fields["interestUsd6"] + fields["principalUsd6"]

@@ -2,10 +2,9 @@
 
     gain = worth + income + returned − paid
 
-Income and returned money count whether or not they are claimed yet. So the gain is the change of
-the wallet's dollars, plus what a claim would pay and what waits in a loan wallet, plus the worth.
-Network fees are not counted. A transfer has no price on chain, so the known gain leaves out its
-shares, and their part of the other amounts.
+Income and returned money count even if they are unclaimed or still in a loan wallet. Network fees
+are not counted. The chain records no price for transferred shares. The known gain therefore leaves
+out those shares, and their part of the amounts above.
 """
 
 from __future__ import annotations
@@ -45,13 +44,13 @@ class Position:
     """The cost, income and worth of one holding in a portfolio. A debt has a negative worth.
 
     Attributes:
-        returned_usd6: From sales, refunds, proceeds and repaid principal; or what was borrowed.
-        book_usd6: The worth by book value. A loan counts as what is owed; in a default only as far
-            as the hardware covers it.
-        bid_usd6: The worth if its shares, or the hardware of a cluster in default, were sold to the
-            open bids, as far as these reach.
-        is_cost_known: False if it came or went by a transfer, whose price the chain does not have.
-        units: Its shares, also pledged ones and those in a loan wallet.
+        returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
+        book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
+            the hardware's value covers is counted.
+        bid_usd6: The worth at the open bids for the shares, or for a defaulted cluster's hardware.
+            Shares without a bid count as zero.
+        is_cost_known: False if part of the holding was transferred in or out, at an unknown price.
+        units: The shares held, including pledged shares and those in a loan wallet.
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
         transferred_usd6: The part of the apparent gain that is due to transfers.
@@ -230,7 +229,7 @@ def value_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """Value a loan against shares at its debt. After retirement, the proceeds cap that value."""
+    """Value a loan against shares at its debt, capped by the proceeds if the cluster is retired."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 

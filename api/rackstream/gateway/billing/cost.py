@@ -9,11 +9,11 @@ class Cost(NamedTuple):
     """The range of a request's cost at one cluster, in 10⁻⁶ dollars.
 
     Attributes:
-        least_usd6: The input and the shortest answer that is worth serving.
-        most_usd6: The input and the longest answer.
-        offer_usd6: The amount of an x402 offer.
-        accepted_usd6: The least x402 payment that is accepted: a recent offer stays valid even if
-            the price has risen since.
+        least_usd6: The cost of the input plus the shortest answer that is worth serving.
+        most_usd6: The cost of the input plus the longest answer.
+        offer_usd6: The amount that the gateway asks for in an x402 offer.
+        accepted_usd6: The smallest x402 payment that is accepted. It can be below `offer_usd6`, so
+            that a recent offer stays valid after a price rise.
     """
 
     least_usd6: int

@@ -15,8 +15,7 @@ USUAL_VOUCHERS: Final = 10
 """The number of vouchers that estimates of a collection's cost assume."""
 
 _X402_GAS: Final = 244_000
-"""The gas of one streamed request: its payment is settled first, and its usage is reported later.
-"""
+"""The gas for a streamed x402 request: one transaction settles it, another reports its usage."""
 
 _COLLECTION_BYTES: Final = 370
 _VOUCHER_BYTES: Final = 93

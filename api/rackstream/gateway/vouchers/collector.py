@@ -1,18 +1,18 @@
 """Collects charges on chain, in batches of vouchers.
 
-1. One batch at a time is in progress. It takes the channels with the largest debts that can pay,
-   with the receipts behind these debts, and is stored before it is sent. Each voucher names the
-   amounts by cluster and model. No channel pays more than was spent there and not yet collected.
+1. One batch is in progress at a time. It holds the vouchers and receipts of the solvent channels
+   with the largest debts, and is stored before it is sent. Each voucher's amount is split by
+   cluster and model. No channel pays more than its uncollected charges.
 2. The batch is sent until it is mined and has enough confirmations. The collected amounts are read
    from its event and recorded once. If a voucher pays less than was due, the rest stays due for a
    later batch.
 3. If the contract rejects the whole batch, and none of its transactions can be mined any more, the
    batch is given up. Its receipts go into the next batch, which is half as large.
 4. A batch is formed at a fixed interval if it is worth its gas, or if its charges are old or may
-   soon be uncollectable. It is formed at once when a payer owes half of its credit.
+   soon be uncollectable. It is formed at once when a payer owes half of its credit limit.
 
-After a crash, the process continues with the stored batch. Sending a batch twice collects nothing
-twice: vouchers are cumulative, and their parts name what was collected before them.
+After a crash, the process continues with the stored batch. Resending a batch is safe: vouchers are
+cumulative, and each split states the amount already collected, so nothing is collected twice.
 """
 
 from __future__ import annotations
@@ -82,8 +82,7 @@ class Bill:
         return sum(amount for _, amount in self.parts)
 
     def packed(self, places: Mapping[Work, int]) -> bytes:
-        """Encode the bill for the contract's `collect`. `places` maps each work to its batch
-        index."""
+        """Encode the bill for `collect`. `places` indexes the batch's (cluster, model) pairs."""
         parts = [(places[work], amount) for work, amount in self.parts]
         if len(parts) == 1 and self.voucher.cumulative_usd6 == self.collected_usd6 + self.due_usd6:
             # If the voucher's whole amount is due, use the shorter and cheaper encoding.
@@ -179,7 +178,7 @@ class Collector:
                     return
 
     def _is_credit_half_used(self) -> bool:
-        """Whether a solvent payer owes over half of its credit, and the debt covers the gas."""
+        """Whether a solvent payer owes over half its credit limit, and the debt covers the gas."""
         owed = self.accounts.max_owed_usd6(self.clock.now(), self._delayed())
         least = self.minimum_amounts.late_collection_usd6(1)
         return owed * 2 > self.credit_usd6 and owed >= least
@@ -368,8 +367,8 @@ class Collector:
     async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill | None:
         """Build a channel's bill: its uncollected charges, capped by its voucher and its funds.
 
-        The chain may show some of the charges as collected, by a batch that the database has lost.
-        In that case, write those charges off and return None.
+        If the database has lost a batch, some of the charges may already be collected on chain. In
+        that case, write those charges off and return None.
         """
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6

@@ -1,4 +1,4 @@
-"""Chooses the node, deployment record and account of a command: option, environment, profile."""
+"""Chooses a command's node, deployment record and account from options, environment or profile."""
 
 from __future__ import annotations
 

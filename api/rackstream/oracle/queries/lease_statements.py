@@ -1,13 +1,13 @@
-"""Signs statements of the GPU time that leases lacked, for anybody who asks.
+"""Signs statements of the GPU time that leases did not receive. Anybody can request one.
 
 1. A statement begins with the lease's first unsettled hour. It ends before the first hour that is
    not final, or whose samples this reporter does not have.
 2. An hour is measured from the batches behind its report on chain, for all leases of the cluster at
    once (`rackstream.domain.leases.delivery`).
-3. `run` does that as hours become final, so that a request only adds up numbers.
+3. `run` measures each hour when it becomes final, so that a request only adds up numbers.
 
-Nothing is stored: the same hours always give the same statement, and the contract settles each hour
-once.
+Statements need not be stored: the same hours always give the same statement, and the contract
+settles each hour only once.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
-"""Closes the shards of a cluster's epoch from stored batches, and stores the results.
+"""Computes ("closes") the shards of a cluster's epoch from stored batches, and stores the results.
 
-1. Count the stored samples and proofs of each shard. If they are unchanged, so is its result.
+1. Count each shard's stored samples and proofs. If the counts are unchanged, reuse its last result.
 2. Load the other shards in jobs of about 4,096 GPUs. If a GPU has changed its agent, its shard also
    needs the former agent's batches from the 300 s before the epoch.
 3. Compute each job in a worker, without unproven GPUs (`rackstream.domain.telemetry.shard_close`).
-4. Store each shard by its root, and the cluster's sums.
+4. Store each shard's result under its Merkle root, and store the cluster's sums.
 
-Requests for the same epoch take turns, so that a retry finds the work done.
+Requests for the same epoch run one at a time, so that a retry reuses the first request's results.
 """
 
 from __future__ import annotations

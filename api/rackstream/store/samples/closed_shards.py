@@ -31,8 +31,8 @@ _HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) or
 class ClosedShardStore:
     """Stores each shard's computed results for an epoch, keyed by their Merkle root.
 
-    Different sets of batches give several roots for one shard and epoch. Equal roots mean equal
-    samples, so a row changes only if different proofs led to the same root.
+    One shard and epoch can have several roots, each from a different set of batches. A root fixes
+    the samples but not the chips' proofs, so a row is updated only if its proofs differ.
     """
 
     def __init__(self, database: Database) -> None:

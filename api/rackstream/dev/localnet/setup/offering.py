@@ -107,7 +107,7 @@ class OfferingSetup:
         await self._subscribe(dev_accounts.REFUNDED_INVESTOR, REFUNDED_SHARES)
 
     async def allot(self) -> None:
-        """Issue the shares, refund the investor who may no longer hold any, order the GPUs."""
+        """Issue the shares, refund an investor whose admission is revoked, and pay the advance."""
         actors, cluster_id, closes_at = self._actors, self._cluster_id, self._plan.sale.closes_at
         investor = dev_accounts.REFUNDED_INVESTOR
         await self._chain.move_to(closes_at)

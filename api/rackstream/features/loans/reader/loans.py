@@ -97,8 +97,8 @@ class OldRisks:
     """Risks for the lenders of a Vehicle before release 0.4.0.
 
     Attributes:
-        change: A scheduled specification that is not routine. It does not stop deposits.
-        lost_agents: The loans whose agent's wallet is blocked, but still holds the office.
+        change: A scheduled, non-routine change of the specification. Lending stays open despite it.
+        lost_agents: The loans whose lenders' agent is a blocked wallet that was not replaced yet.
     """
 
     change: Change | None
@@ -110,7 +110,7 @@ class LoansReading:
     """A cluster's loans by seniority. `value_usd6` is the accepted GPUs' depreciated value.
 
     `coverage` is None until a day after the first loan's repayment schedule has started.
-    `old_risks` is None since release 0.4.0.
+    `old_risks` is None for Vehicles of release 0.4.0 or later.
     """
 
     cluster_id: ClusterId
@@ -203,7 +203,8 @@ class LoanReader:
         )
 
     async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
-        """The amount that loans can still lend for hardware. Spare loans only refinance."""
+        """The amount that can still be lent for hardware. Excludes loans reserved for
+        refinancing."""
         limits, usd6 = await self._offerings.loan_limits(vehicle.address), 0
         for loan in loans:
             state, limit = loan.state, limits[loan.address]

@@ -236,8 +236,9 @@ async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: 
 async def set_window(
     platform: Platform, admin: Address, seconds: int, *, allow_stale: bool = False
 ) -> Plan:
-    """Plan to set how long posted figures can be disputed. Raises Incoherent if so long a window
-    would make figures stale on an old oracle, unless `allow_stale`."""
+    """Plan to set how long posted figures can be disputed. An old oracle counts this window towards
+    the figures' age, so a long window can make them stale. Raises Incoherent in that case, unless
+    `allow_stale` is set."""
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
             f"a window of {duration(seconds)} is above {duration(DISPUTE_WINDOW_SECONDS)}. This"
