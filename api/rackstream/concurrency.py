@@ -13,9 +13,9 @@ _CLEANUP_SECONDS: Final = 10.0
 
 
 async def cancel(*tasks: asyncio.Future[Any]) -> None:
-    """Cancel tasks, and wait until they have ended. One that still runs after ten seconds is
-    cancelled again: Python 3.11's `wait_for`, as in SQLAlchemy's pool, can lose a cancellation.
-    """
+    """Cancel tasks, and wait until they have ended. A task that still runs after ten seconds is
+    cancelled again, because Python 3.11's `wait_for` (used by SQLAlchemy's pool) can lose a
+    cancellation."""
     while running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running, timeout=_CLEANUP_SECONDS)
 
@@ -23,10 +23,10 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
 async def map_concurrently(
     function: Callable[[_Item], Awaitable[_Result]], items: Iterable[_Item], limit: int
 ) -> list[_Result]:
-    """Call `function` for each item, at most `limit` at a time; the results in the items' order.
+    """Call `function` for each item, at most `limit` at a time. Return the results in order.
 
-    Items are started in order, and none after an error. If several fail, the error of the first
-    item is raised. It was started before the others, so the choice does not depend on timing.
+    Calls start in order, and none starts after an error. If several calls fail, the error of the
+    earliest item is raised, so the choice does not depend on timing.
     """
     if isinstance(items, Sized) and len(items) <= 1:
         return [await function(item) for item in items]

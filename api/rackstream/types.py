@@ -41,7 +41,6 @@ class EnergySource(IntEnum):
 
     @property
     def label(self) -> str:
-        """The source's name in JSON."""
         return self.name.lower()
 
 
@@ -59,9 +58,8 @@ GRACE_SECONDS: Final = 86_400
 """An epoch's energy counts on chain only if it is reported within this time after its end."""
 
 LOOKBACK_SECONDS: Final = 300
-"""Samples from this time before an epoch affect its figures. It is the longest sampling interval
-that can be registered.
-"""
+"""Samples up to this long before an epoch affect the epoch's figures. The value equals the longest
+sampling interval that can be registered."""
 
 CLOSE_SECONDS: Final = 120
 """Reporters wait this long after an epoch's end for agents that have not declared it complete."""
@@ -88,7 +86,7 @@ MAX_BULK_BATCHES: Final = 1_000
 MAX_BULK_BYTES: Final = 8 * 1024 * 1024
 """The maximum size of a request to `POST /v1/samples/bulk`."""
 MAX_GPUS: Final = 1_000_000
-"""GPUs per cluster. The packed figures have room for an hour of 1,193,046 GPUs."""
+"""The most GPUs in one cluster. The packed figures have room for an hour of 1,193,046 GPUs."""
 
 BPS: Final = 10_000
 """Basis points in 100 %."""

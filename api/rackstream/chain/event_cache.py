@@ -1,7 +1,7 @@
 """Keeps a deployment's old events on disk, so that a machine reads each block from a node once.
 
-Providers answer for as few as 500 blocks a request. So when a reader needs blocks that the cache
-lacks, one request fetches them for all known contracts, and later readers find them on disk.
+Some providers allow only 500 blocks per request. So when a reader needs blocks that the cache
+lacks, one request fetches the events of all known contracts. Later readers find them on disk.
 
 All commands and services of a user share one SQLite file. It holds only public data, and can be
 deleted at any time. If it cannot be used, events come from the node.
@@ -148,7 +148,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """Return the newest block that is safe to cache, because no reader re-reads it."""
+        """Return the newest block that is safe to cache: old enough that no reader re-reads it."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)

@@ -1,4 +1,4 @@
-"""Runs verbs with ape's network and accounts, for the library and the old spellings."""
+"""Runs commands with ape's network and accounts, for the library and the legacy commands."""
 
 from __future__ import annotations
 

@@ -188,7 +188,6 @@ class IndexQueries:
             raise NotStarted("the index is not open yet")
 
     async def position(self) -> IndexedBlock:
-        """The last block whose events are in the index."""
         async with self._snapshot() as index:
             return await _position(index)
 
@@ -243,9 +242,9 @@ class IndexQueries:
     async def holders_assigned_before(
         self, clusters: Sequence[ClusterId], second: int
     ) -> dict[ClusterId, int]:
-        """The total that each cluster had assigned to its holders before a Unix second.
+        """The total income that each cluster had assigned to its holders before Unix time `second`.
 
-        Raises NotStarted if the index has not reached that second yet.
+        Raises NotStarted if the index has not reached that time yet.
         """
         async with self._snapshot() as index:
             if (await _position(index)).time < second:

@@ -2,15 +2,15 @@
 
 A trace is converted to telemetry in these steps:
 
-1. Validate the rows. A row without a value is no sample; such rows are counted. The trace is
-   rejected, with the row and the violated rule, if a field is invalid or out of range, or if a row
-   contradicts another one of the same container and time. Identical rows are dropped and counted.
+1. Validate the rows. Rows without a value and duplicate rows are skipped and counted. The trace is
+   rejected if a field is invalid or out of range, or if two rows of the same container and time
+   differ. The error names the row and the rule.
 2. Determine the service window: a container is in service from its first to its last sample.
    Containers with a single sample are excluded and listed.
-3. Determine the sampling interval: the most common gap. A container has its own interval if more
-   than half of at least MIN_OWN_GAPS gaps agree on it, otherwise the file's. The minimum is 1 s,
-   the shortest interval that can be registered. If the interval is longer than 300 s, the longest
-   one, each sample is repeated at equal distances.
+3. Determine the sampling interval: the most common gap. A container gets its own interval if it has
+   at least MIN_OWN_GAPS gaps and more than half of them agree. Otherwise it gets the file's
+   interval. Only intervals of 1 to 300 s can be registered. A shorter one is raised to 1 s, and a
+   longer one is divided by repeating each sample.
 4. Model the energy, which such traces do not contain: linear between idle and peak power, for the
    time that a sample covers (see `rackstream.domain.telemetry.figures`), as a cumulative counter.
 """
@@ -41,10 +41,10 @@ MAX_IDENTITY_CHARS = 256
 MIN_OWN_GAPS = 10
 
 MAX_INTERVAL_MS = 86_400_000
-"""One day. Samples at longer intervals contain no information about single hours."""
+"""The longest accepted sampling interval, one day. Longer ones say nothing about single hours."""
 
 SHORT_INTERVAL_MS = 100
-"""A shorter gap suggests that the rows are from different GPUs with one board serial number."""
+"""A shorter sampling interval suggests that several GPUs share one name in the trace."""
 
 LONG_INTERVAL_MS = 900_000
 """An interval this long probably means a wrong unit of time."""
@@ -95,13 +95,13 @@ class Trace:
 
     Attributes:
         name: The file's name, or `self-made`.
-        series: Ascending by identity; at least one.
+        series: One series for each GPU, sorted by identity. Never empty.
         rows: The number of data rows.
         repeated_rows: The number of identical rows that were dropped.
-        rows_without_value: The number of rows that are no sample, because their value is missing.
+        rows_without_value: The number of rows skipped for a missing value.
         left_out: Containers that were excluded because they have a single sample.
         interval_ms: The most common gap of the whole file.
-        doubts: Sentences about other skipped rows, and units that may have been misunderstood.
+        doubts: Warnings about other skipped rows, and about units that may have been misread.
     """
 
     name: str
@@ -115,12 +115,10 @@ class Trace:
 
     @property
     def start_ms(self) -> int:
-        """The recorded time of the trace's first sample."""
         return min(series.from_ms for series in self.series)
 
     @property
     def end_ms(self) -> int:
-        """The recorded time of the trace's last sample."""
         return max(series.until_ms for series in self.series)
 
     @property

@@ -71,8 +71,6 @@ class ServiceMetrics:
 
 
 class SendingMetrics(ServiceMetrics, ABC):
-    """The metrics of a service that sends transactions."""
-
     def __init__(self, prefix: str) -> None:
         super().__init__(prefix)
         self._transactions = self._counter(

@@ -1,11 +1,11 @@
 """A holder's income statement for a year: what was earned, and what was paid out.
 
-Income is earned by the second and paid when claimed, so the two tables must not be summed. A
-borrower has a third one, with the interest that it paid.
+Income is earned by the second and paid when claimed. The tables of earnings and payouts thus show
+the same money, and must not be added. A borrower has a third table, of the interest paid.
 
-Days begin at midnight of the holder's time zone. The amounts of the days are differences of the
-total earned until each midnight, rounded down to whole units as the contract does, so they add up
-to its total.
+Days begin at midnight in the holder's time zone. The total earned is taken at each midnight, and
+rounded down as in the contract. A day's amount is the difference between two such totals, so the
+days add up to the contract's total.
 """
 
 from __future__ import annotations
@@ -107,11 +107,11 @@ class IncomeStatement:
 
     Attributes:
         wallets: The holder's address, and those of lost wallets that it has replaced.
-        block_at: The time of that block.
+        block_at: The time of `block`.
         earned: The income earned, by day and then by cluster.
         paid: The payouts, oldest first.
-        loan_wallets: The loan wallets that ever held its shares.
-        interest_paid: The interest on its loans against shares, oldest first.
+        loan_wallets: The loan wallets that ever held the holder's shares.
+        interest_paid: The interest on the holder's loans against shares, oldest first.
         rates: The exchange rates of a second currency, in which each amount is also shown.
         trades: The trades, oldest first, for computing a gain. Sales are also in `paid`.
     """

@@ -94,8 +94,8 @@ class DatabaseIdentity:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
-    """The result of inspecting a database: its migration, its owner and its lock's holder, each
-    None if absent. `obstacle` is the error that would stop a service from using it."""
+    """The result of inspecting a database. Its migration, owner and lock holder are None if absent.
+    `obstacle` is the error that would stop a service from using the database."""
 
     revision: str | None
     identity: DatabaseIdentity | None
@@ -189,7 +189,6 @@ class Database:
                 yield connection
 
     async def write(self, statement: Executable, values: Mapping[str, Any] | None = None) -> None:
-        """Execute one statement in its own `writing` transaction."""
         async with self.writing() as connection:
             await connection.execute(statement, values)
 

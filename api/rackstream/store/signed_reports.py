@@ -1,4 +1,4 @@
-"""Stores the reports that other reporters signed, as evidence if they sign conflicting ones."""
+"""Stores other reporters' signed reports, as evidence in case a reporter signs conflicting ones."""
 
 from __future__ import annotations
 

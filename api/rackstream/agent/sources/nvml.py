@@ -1,16 +1,17 @@
 """Reads GPUs through NVIDIA's management library (NVML), with nvidia-ml-py.
 
 - **Utilisation** is `nvmlDeviceGetUtilizationRates().gpu`: the percentage of the last sample period
-  (a sixth of a second to a second, depending on the model) in which a kernel ran. It means busy,
-  not useful. GPUs in MIG mode do not have it and cannot be read; use a dcgm-exporter for them.
+  (a sixth of a second to a second, depending on the model) in which a kernel ran. It does not say
+  whether the work was useful. GPUs in MIG mode lack this value and cannot be read; use a
+  dcgm-exporter for them.
 - **Energy** is `nvmlDeviceGetTotalEnergyConsumption`: millijoules since the driver was loaded. GPUs
   before Volta do not have it; their power is integrated instead, which is less accurate.
 - **XID errors** are events, received only while this process has NVML open. `sickness.py` keeps
   those that take a GPU out of service.
-- **Vitals** are states, not events, so they are also known after a restart, and on platforms
-  without events (virtual GPUs, Windows).
-- **Faulty GPUs.** Each GPU is opened and read by itself, with its own deadline. One that fails or
-  hangs cannot be read, which counts as downtime, and does not affect the others.
+- **Vitals** (health readings) are states, not events, so they are also known after a restart, and
+  on platforms without events (virtual GPUs, Windows).
+- **Faulty GPUs.** Each GPU is opened and read by itself, with its own deadline. A GPU that fails or
+  hangs counts as down, and does not affect the others.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.types import BPS
 
 DEADLINE_SECONDS = 3.0
-"""Time for reading one GPU. The first reading of a GPU can take longer, if the driver has to start
-it; then a later one succeeds."""
+"""The timeout for reading one GPU. The first reading can time out while the driver starts the GPU;
+a later reading then succeeds."""
 
 REOPEN_SECONDS = 30.0
 """Minimum time between two attempts to find lost GPUs again."""

@@ -1,7 +1,7 @@
-"""Detects faults with which a GPU still responds but counts as down. Samples report them in `xid`.
+"""Detects faults that make a GPU count as down although it still responds.
 
-Power capping, software throttling and corrected memory errors are not faults: with these, a GPU
-still works as specified.
+Samples report such a fault in `xid`. Power capping, software throttling and corrected memory errors
+are not faults, because the GPU still works as specified.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ _RESETS: Final = frozenset({1, 2, 4, 6, 7})
 """
 
 _RESET_XIDS: Final = frozenset({46, 62, 109, 110, 136, 143, 150, 151, 155, 156, 158})
-"""Errors that the rules do not list, although NVIDIA's Xid catalogue demands a reset or a restart.
-The agent reports them as `RESET_NEEDED`."""
+"""Errors that need a reset or restart according to NVIDIA's Xid catalogue, but that the oracle's
+rules do not list as downtime. The agent reports them as `RESET_NEEDED`."""
 
 _NVLINK_XIDS: Final = frozenset({144, 145, 146, 149})
-"""Errors of NVLink 5 that are fatal with some subcodes, which no source shows. The driver's
-recovery action decides whether the GPU is down. If that is unknown, the GPU counts as down."""
+"""NVLink 5 errors that are fatal only with some subcodes. The agent cannot see subcodes, so the
+driver's recovery action decides. If that action is unknown, the GPU counts as down."""
 
 _CONTAINED_XID: Final = 94
 """A contained memory error. It raises the count of uncorrectable errors, but needs no reset."""
@@ -47,10 +47,10 @@ _CONTAINED_XID: Final = 94
 
 @dataclass(frozen=True, slots=True)
 class Vitals:
-    """The health readings of a GPU. None is unknown, and never counts as down.
+    """The health readings of a GPU. A value of None means unknown, and never counts as down.
 
     Attributes:
-        uncorrectable_errors: Of its memory, since the last reset.
+        uncorrectable_errors: The number of uncorrectable memory errors since the last reset.
         failed_remappings: Not 0 if a faulty row of memory could not be replaced.
         recovery_action: The action that the driver requests, as NVML numbers it.
         clock_events: NVML's bit mask of the reasons for lower clocks.
@@ -80,7 +80,7 @@ class _Memory:
     """A GPU's past faults and NVLinks, kept because later readings do not show them.
 
     Attributes:
-        held_xid: The gravest code since the last reset, among those that only a reset clears.
+        held_xid: The most serious error since the last reset, among those that only a reset clears.
         is_contained: Whether a memory error was contained since the last reset.
         shown_xid: The last reading's error. An exporter keeps showing it after a reset.
         links: The NVLinks that have been active.
@@ -98,7 +98,6 @@ _STORED: Final = TypeAdapter(tuple[int, _Memory])
 
 
 def gravest_event(earlier: int, later: int) -> int:
-    """Return the more serious of two XID errors."""
     ranked = sorted(
         (earlier, later),
         key=lambda xid: (xid in _RESET_XIDS, xid in _NVLINK_XIDS, xid == _CONTAINED_XID),

@@ -5,8 +5,8 @@ compared if one of these is true:
 
 - It has paid no more than its receipts charge.
 - All receipts of the gateway up to this collection are known.
-- All receipts of the key up to this collection were given: the last page of its list, and a receipt
-  that is newer than the collection.
+- All receipts of the key up to this collection were given. This is assumed if they include the last
+  page of the key's receipt list, and a receipt that is newer than the collection.
 
 An x402 payment is compared with its own receipt.
 """
@@ -27,7 +27,7 @@ from rackstream.types import Address, Digest
 
 
 class KeyChannel(NamedTuple):
-    """A payer's key at a gateway. Events have only the last 40 bits of the key."""
+    """A payer's key at a gateway. `key_tail` is its last 40 bits, all that events contain."""
 
     payer: Address
     key_tail: int
@@ -83,8 +83,8 @@ class Charges:
     `add` and then a `compare_…` method.
 
     Args:
-        receipts: All given receipts by leaf.
-        listed_until: The newest receipt's Unix second for each key whose whole list was given.
+        receipts: All given receipts, by their Merkle leaf.
+        listed_until: For each key whose whole list was given, the Unix time of its newest receipt.
     """
 
     def __init__(
@@ -168,8 +168,8 @@ class Charges:
         were settled by somebody else are left out, because the batch did not receive their money.
 
         Args:
-            credits: The words of Credited.
-            leaves: Those under the batch's root; None if they are not known.
+            credits: The `entries` of the Credited event, each a packed payer and amount.
+            leaves: The Merkle leaves under the batch's root; None if they are not known.
 
         Raises Incoherent if a payer was credited more than it had paid.
         """

@@ -1,7 +1,7 @@
 """Reads published batches of receipts, and receipts that payers have kept.
 
-Batches come from gateways, or from a folder. The folder holds JSON files of both, in any subfolder
-and under any name. A file has one object or a list of them:
+Batches come from gateways or a folder, and receipts from the folder. Its JSON files can have any
+name and subfolder. A file has one of these responses, or a list of them:
 
     a batch      GET /v1/batches/{id} of a gateway
     a receipt    GET /v1/receipts/{id}; only the payer knows its id

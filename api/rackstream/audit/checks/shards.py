@@ -1,9 +1,10 @@
 """Recomputes a cluster's hour shard by shard, so that few shards are in memory at any time.
 
 1. Choose the shards: all, or some at random.
-2. A worker recomputes each from the archive's file. If that is missing or wrong, the batches come
-   from the folder or a reporter. An attested shard's batches and proofs always come from there.
-3. Add up the sums. The root comes from the recomputed shards and the listed roots of the others.
+2. A worker recomputes each shard from the archive's file. If that file is missing or wrong, or the
+   cluster is attested, the batches and any proofs come from the audit's folder or a reporter.
+3. Add up the shards' sums, and compute the hour's root. For shards that were not chosen, use the
+   roots that a reporter lists.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The demo's loan against shares. The shares' income repays it before the demo ends.
 
-1. Once half of the hours are replayed, the lender offers three quarters of the income that is
-   already streaming to the collateral. That income is certain, whatever the later hours bring.
-   Without such income, the next hour is tried.
+1. Once half of the hours are replayed, the lender offers a loan of three quarters of the income
+   that is already streaming to the collateral. That income is certain, whatever the later hours
+   bring. Without such income, the next hour is tried.
 2. The KYC provider attests the loan wallet, and the holder borrows.
 3. The keeper collects the wallet's income at each step, and releases the shares once the loan is
    repaid.

@@ -11,7 +11,8 @@ Definitions:
 - Technical utilisation = Σ busy share × covered time. The busy share is NVIDIA's GPU utilisation:
   the percentage of the sample period in which a kernel ran (NVML `nvmlUtilization_t.gpu`;
   DCGM_FI_DEV_GPU_UTIL). It says that the GPU was busy, not that the work was useful.
-- Billable utilisation is the part of it for paying customers. Technical − billable is leakage.
+- Billable utilisation is the part of technical utilisation that customers pay for. The rest is
+  called leakage.
 - Energy = Σ differences of a cumulative counter in millijoules (NVML
   `nvmlDeviceGetTotalEnergyConsumption`; DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION); kWh = Σ mJ / 3.6e9,
   before PUE. A decreasing counter was reset and counts from zero, as in Prometheus' `increase`.

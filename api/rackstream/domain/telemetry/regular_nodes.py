@@ -1,11 +1,15 @@
 """Speeds up an epoch's computation by treating all GPUs of a regular node as one GPU.
 
-A node is *regular* if its GPUs have the same interval, time in service and admission, each batch is
-one run (see `blocks`) of all its GPUs, no two batches have the same time, no sample has an XID, and
-no counter decreases. Its GPUs then cover the same time, and sums of their values give the sums of
-their figures. A node is named by the row of its first GPU in the roster.
+A node is *regular* if:
 
-Nearly all samples are of regular nodes. Their times and GPUs are read once for each batch.
+- its GPUs have the same interval, time in service and admission;
+- each batch is one run (see `blocks`) of all its GPUs, and no two batches have the same time;
+- no sample has an XID, and no counter decreases.
+
+Its GPUs then cover the same time, so their values can be summed before the figures are computed. A
+node is identified by the roster row of its first GPU.
+
+Nearly all samples are of regular nodes. Their times and GPUs are read only once per batch.
 """
 
 from __future__ import annotations
@@ -31,8 +35,8 @@ class Merged(NamedTuple):
     first GPU, which holds the batch's sums.
 
     Attributes:
-        samples: In the order of each GPU's batches. `gpu` is a row of the roster, `at` the time
-            since the window's start, and `batch` a position among the batches of all parts.
+        samples: Each GPU's samples are in batch order. `gpu` is a row of the roster, `at` the time
+            since the window's start, and `batch` an index among the batches of all parts.
         counts: The number of samples of each batch, kept or not, after merging.
         stand_ins: For each GPU, the row of the GPU that now holds its samples.
     """
@@ -98,8 +102,8 @@ class _Part(NamedTuple):
     """A group of batches. `batches` is its range among the batches of all groups.
 
     Attributes:
-        rows: For each of its GPUs the row in the roster, or -1.
-        whole: For each of its GPUs, the size of the complete node that starts there, or 0.
+        rows: Each GPU's row in the roster, or -1.
+        whole: For each GPU, the size of the complete node that starts with this GPU, or 0.
     """
 
     columns: BatchColumns

@@ -87,11 +87,11 @@ async def create(
     """Plan the registrar's next stage in setting up an offering.
 
     1. Check signer and file. Deploy the sponsor's Vehicle, unless an interrupted run left one.
-    2. Register the cluster with the Vehicle as issuer, and its share. Appoint the trustee.
+    2. Register the cluster and its share token, with the Vehicle as issuer. Appoint the trustee.
     3. After the sponsor's `finalize`: compare the terms with the file's, and the contracts with
        their release. Open the funding.
 
-    Without `sponsor` or `trustee`, those of the cluster are kept; a new cluster gets `sender`.
+    `sponsor` and `trustee` default to the current ones, or to `sender` for a new cluster.
 
     Raises InvalidInput for terms that the contracts would refuse, and Conflict if the cluster has
     another trustee or other terms, or if its forecast income is too low for its loans.
@@ -312,7 +312,7 @@ def _describe(
 def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
     """Warn if the forecast income, after running cost, is below 1.2 times the loan payments.
 
-    Raises Conflict instead if the issuer stated the forecast, unless `takes_risk` is set.
+    If the cluster file states its own forecast, raise Conflict instead, unless `takes_risk` is set.
     """
     due = sum(loan.max_payment_usd6 for loan in _offering_in(cluster).loans if not loan.is_spare)
     first = cluster.outlook().cases[0].months[0]

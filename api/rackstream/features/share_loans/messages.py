@@ -62,7 +62,7 @@ def describe_offer(offer: LoanOffer) -> str:
 
 
 def describe_borrowing(offer: LoanOffer, amount_usd6: int, shares: int, debt_usd6: int) -> str:
-    """Describe a new loan to its borrower. `debt_usd6` is what it owes on its current loan."""
+    """Describe a new loan to its borrower. `debt_usd6` is the debt of their current loan."""
     text = f"You borrow {price(amount_usd6)} at {rate(offer.rate_bps)} a year"
     text += f", and move {share_count(shares)} to your loan wallet." if shares else "."
     if debt_usd6:

@@ -22,7 +22,7 @@ from rackstream.types import ClusterId, GpuId
 _log = structlog.get_logger(__name__)
 
 DRAIN_SECONDS: Final = 120
-"""A server gets no requests this long before a lease, so that its last answers can finish."""
+"""A server stops getting requests this long before a lease begins, so that answers can finish."""
 
 _POLL_SECONDS: Final = 15.0
 

@@ -1,11 +1,11 @@
-"""Refunds the unused part of payments that somebody else submitted to the stablecoin.
+"""Refunds the unused part of x402 payments that a third party submitted to the stablecoin.
 
-The settler cannot credit it to the payer: the whole payment becomes the cluster's income when it is
-swept, which anybody can do. So the gateway refunds it from its own stablecoin:
+The X402Settler cannot credit that part to the payer, because anybody can sweep the whole payment
+into the cluster's income. So the gateway pays the refund from its own balance:
 
-1. The smallest debt is paid first, one at a time, if the gateway's balance covers it and the
-   refunds of a day stay within a limit. The limit exists because a payer who owns shares of the
-   cluster gets such a payment back twice: as income, and as a refund. Other debts stay recorded.
+1. Refunds are paid one at a time, smallest first, within the gateway's balance and a daily limit.
+   Unpaid refunds stay recorded. The limit exists because a payer who owns shares of the cluster
+   gets such a payment back twice: as income, and as a refund.
 2. Each refund is an authorisation that is signed and stored before it is sent. Its nonce is derived
    from the payer and the receipt, and the stablecoin accepts it once. A refund that is sent again
    after a crash is therefore not paid twice.

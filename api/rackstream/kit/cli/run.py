@@ -91,7 +91,6 @@ class Run(Observer):
 
     @property
     def deployer(self) -> Address | None:
-        """The account of `--deployer`."""
         alias = self.mode.deployer
         return None if alias is None else self._find(alias).address
 
@@ -343,7 +342,7 @@ async def perform(
     warn: Callable[[str], None],
     new_run: Callable[[Platform, Connection, Mode], Run] = Run,
 ) -> Run:
-    """Connect and run a verb like `start`, but in the caller's event loop."""
+    """Like `start`, but connect and run the command in the caller's event loop."""
     platform = await open_platform(connection, needs.check, warn)
     run = new_run(platform, connection, mode)
     try:

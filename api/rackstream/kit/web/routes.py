@@ -17,7 +17,7 @@ from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
-"""The most rows that a page shows of a list that anybody can extend. The API returns all."""
+"""A page's row limit for lists to which anybody can add entries. The API returns all rows."""
 
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 

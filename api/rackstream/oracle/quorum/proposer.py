@@ -10,14 +10,14 @@ its own database:
    of epoch e, reporter (e + r) mod n proposes, in the order of the on-chain set. If a proposer
    fails or is refused, the next one follows after a round.
 3. Wait until the epoch is closed: every agent with a GPU in service has declared it complete, or
-   120 s have passed. If batches before a declaration are missing, ask the peers for them.
+   120 s have passed. If an agent has declared it complete but batches are missing, ask the peers.
 4. If this reporter already promised a report in this round (before a restart), propose it again.
 5. In later rounds, ask the peers for their signatures. If a report already has a quorum, its
    proposer failed before sending it: continue with step 8.
 6. Ask every peer which batches it has for the epoch, download the missing ones, validate them like
    batches from agents, and compute figures and sample root from all of them (see `evidence`).
 7. Sign the report (see `report_signer`), send the proposal to every peer and collect signatures.
-   Each must be the peer's own, over this report.
+   Accept only a peer's own signature of this report.
 8. With a quorum, store the report and pass it to the transmitter. Without one, repeat the same
    proposal until the round is over.
 
@@ -236,7 +236,7 @@ class Proposer:
     async def _collect(
         self, snapshot: ChainSnapshot, proposal: Proposal, own: Signature, needed: int
     ) -> dict[Address, Signature]:
-        """Request the peers' signatures. Return them once `needed` peers sign or all answer."""
+        """Request signatures. Return them once `needed` peers have signed, or all have answered."""
         body = proposal.signed_json(own, self.schedule.version_at(proposal.epoch))
         requests = [
             asyncio.create_task(self._request_signature(peer, body, proposal.report))

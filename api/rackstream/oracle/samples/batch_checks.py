@@ -73,8 +73,8 @@ class ChainChecks:
 
     async def _check_agent(self, batch: PackedBatch) -> tuple[int, int]:
         """Check that the agent of an empty batch has registered GPUs, now or in the batch's hour.
-        Both count, because an agent that ran before its registration sends its empty batches
-        later."""
+        An agent can start before its registration, and deliver the empty batches of that time
+        afterwards."""
         for epoch in (epoch_at_ms(self._clock.now_ms()), epoch_at_ms(batch.through_ms)):
             roster = await self._roster(batch.cluster_id, epoch)
             if own := roster.gpu_ids(batch.account):

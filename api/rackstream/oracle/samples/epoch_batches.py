@@ -44,8 +44,8 @@ class EpochBatches:
         """Find, for each cluster, the agents that have not declared the epoch complete. Clusters
         without such agents are omitted.
 
-        Gaps in an agent's batches are ignored unless `gapless_from_ms` is set. Validators can
-        ignore gaps, because they detect omitted batches separately.
+        Gaps in an agent's batches are ignored unless `gapless_from_ms` is set. A reporter that
+        validates a proposal can ignore gaps, because it detects omitted batches separately.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
         return {

@@ -1,8 +1,8 @@
 """Customers that send requests to a gateway and pay for each, by voucher or by x402.
 
-Requests are repeated while a process restarts. The gateway may have charged the first attempt
-without delivering its answer. `repeats` counts these requests: they explain why the gateway can
-have charged more than the customers' bills.
+A request is retried while a process restarts. The gateway may have charged the first attempt
+without delivering its answer, so its total can exceed the customers' bills. `repeats` counts the
+retried requests.
 """
 
 from __future__ import annotations
@@ -114,8 +114,8 @@ class InferenceCustomers:
         return PromptSource.of(load_corpus())
 
     async def wait_for_gateway_clock(self) -> None:
-        """Wait until the gateway's cached chain time expires. After a clock jump, a stale time
-        makes x402 payments seem to expire too late, so the gateway would refuse them."""
+        """Wait until the gateway's cached chain time expires. After a clock jump, the gateway would
+        otherwise refuse x402 payments, because their expiry would seem too far in the future."""
         # # Once the gateway answers, it has finished any clock reading from before the jump.
         await self._get("/livez")
         await asyncio.sleep(CACHE_SECONDS)

@@ -1,12 +1,13 @@
 """The price of a GPU-hour: the median of new leases, weighted by their GPU-hours.
 
-1. Take the `Rented` events of the last 30 days. Model and region are in their `OfferPosted`.
+1. Take the `Rented` events of the last 30 days. `OfferPosted` events give model and region.
 2. Weight each lease by its GPUs times its hours, less any hours cut off by an early end.
-3. Leave it out if its lessee or its holder posted the offer, or is in a `RelationDeclared` of the
+3. Leave a lease out if its lessee or holder posted the offer, or is a declared related party of the
    cluster.
 4. With at least 5 leases by 3 lessees, the index is the lowest price at or below which half of the
    GPU-hours were rented.
-5. The leases at or below that price must have cost $100, and so must those at or above it.
+5. There is no index unless the leases at or below that price cost at least $100 in total. The same
+   minimum applies to the leases at or above that price.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Makes a cluster's loans exclude the same countries as its shares.
 
-Only contracts before release 0.4.0 need this. The offices must agree to it. It takes effect at once
-if nobody has lent yet.
+Only contracts before release 0.4.0 need this change. The cluster's offices must agree to it. The
+exclusion takes effect at once if nobody has lent yet.
 """
 
 from __future__ import annotations
