@@ -1,8 +1,9 @@
 """An asynchronous chain client. The module `providers` selects the node and handles retries.
 
 - A receipt is returned only once its block exists, and later reads see that block or a newer one.
-  Base returns receipts before their block is sealed, and a load balancer's nodes lag.
-- Events are requested in ranges that the node accepts, from nodes that have them (`log_reader`).
+  The Base chain returns receipts before their block is sealed, and load-balanced nodes can lag.
+- Events are requested in ranges that the node accepts, from nodes that have the events
+  (`log_reader`).
 """
 
 from __future__ import annotations
@@ -43,12 +44,12 @@ PINNED_SECONDS: Final = 120.0
 node cannot answer with old state. This costs a second request."""
 
 _HEAD_SAMPLES: Final = 5
-"""How often a command queries the head, to reach a load balancer's most current back end."""
+"""The number of head queries that a command makes, to reach a load balancer's most current node."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
 _LOCAL_MINING_SECONDS: Final = 0.002
-"""The first pause before a receipt on the local chain, which usually mines at once."""
+"""The first delay between polls for a receipt on the local chain, which usually mines at once."""
 
 _GAS_PRICE_ORACLE: Final = Address("0x420000000000000000000000000000000000000F")
 """The contract GasPriceOracle, which all chains of the OP stack have at this address."""
@@ -62,8 +63,8 @@ class ChainClient(Providers):
 
     `origin` is a contract whose creation event shows whether a node still has old events.
 
-    Services set `is_following`, so that reads wait for an up-to-date head. They must re-read the
-    events of the last `lag_blocks`, because a lagging node may omit them.
+    Services set `is_following`, so that reads wait for an up-to-date head. A service must re-read
+    the last `lag_blocks` blocks, because a lagging node may omit their events.
     """
 
     def __init__(
@@ -107,8 +108,8 @@ class ChainClient(Providers):
         await self.patiently(self.check)
 
     async def catch_up(self) -> None:
-        """Find the newest head, and read nothing older from now on. Commands call this before they
-        act. Raises ChainStuck."""
+        """Find the newest block, and never read older state from now on. Commands call this before
+        they act. Raises ChainStuck."""
         if self.is_public:
             await self.head()
         if self.has_regular_blocks:

@@ -330,7 +330,6 @@ class Gateway:
         return self._clock.now()
 
     def metrics_text(self) -> bytes:
-        """All metrics, in Prometheus's text format."""
         with suppress(Unavailable):
             self.metrics.locked(*self.accounts.lock_totals(self.now()))
         return self.metrics.text()

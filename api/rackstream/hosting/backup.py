@@ -1,9 +1,9 @@
 """`rackstream backup` and `restore`: save and restore a machine's keys, files and databases.
 
-A backup is a tar file with a dump of each database, the cache of past events, and the member
-`secrets`, which holds the private keys, the small files and the other members' hashes. Each member
-is encrypted in chunks with AES-GCM, under `keys/backup.password`. The hashes prove that no chunk is
-missing or out of order.
+A backup is a tar file with a dump of each database, the cache of past events, and a member named
+`secrets`. That member holds the private keys, the small files and the other members' hashes. Each
+member is encrypted in chunks with AES-GCM, using the password in `keys/backup.password`. The hashes
+prove that no chunk is missing or out of order.
 
 A restore replaces the databases, and adds the files and keys that are missing. Existing files and
 keys are newer, so they stay. docs/live.md describes how the services catch up.

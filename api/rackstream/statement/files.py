@@ -1,6 +1,6 @@
 """Writes an income statement: a workbook for people, CSV and JSON for programs.
 
-The tables must not be summed together, so CSV has a file for each. In the workbook, dates and
+The tables must not be added together, so each gets its own CSV file. In the workbook, dates and
 amounts are typed cells, which every spreadsheet shows in its own locale. Untrusted text stays text,
 even if it begins like a formula.
 """
@@ -140,7 +140,7 @@ def _money(usd6: int) -> tuple[Decimal, int]:
 
 
 def to_json(statement: IncomeStatement) -> dict[str, Any]:
-    """The statement as JSON. Units are strings, since they can exceed JavaScript's integers."""
+    """The statement as JSON. Amounts are strings, since they can exceed JavaScript's integers."""
     tables, rates = _tables(statement), statement.rates
 
     def table(title: str) -> dict[str, object]:

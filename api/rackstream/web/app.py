@@ -140,8 +140,8 @@ def create_app(
     """Create the web application. It keeps `index` up to date, and closes `client` at shutdown.
 
     `WebSettings` explains most arguments, and `ChainReader` explains `depth` and `cache_seconds`.
-    Open event streams end when `stopping` is set. `record` is a function that rereads the
-    deployment record for the platform file.
+    Open event streams end when `stopping` is set. `record` rereads the deployment record, which
+    `platform_file.py` serves.
     """
 
     @asynccontextmanager

@@ -35,7 +35,7 @@ _GROUP: Final = 500
 
 @dataclass(slots=True)
 class _Share:
-    """The replayed state of a cluster's share token. `places` has each account's last event."""
+    """The replayed state of a cluster's share token. `places` locates each account's last event."""
 
     cluster_id: ClusterId
     contract: ClusterShare

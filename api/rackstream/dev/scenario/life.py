@@ -1,12 +1,12 @@
 """Runs a scenario month by month on the contracts, and compares them with the exact model.
 
-1. Install the GPUs, test them for a week, lend.
+1. Install the GPUs, test them for a week, and pay out the loans.
 2. Post each day's hourly reports. On each payday customers pay, the income is distributed, and
    everybody's money is compared with the model, to the unit.
-3. Decide as trustee and lenders would: sweep cash while income covers debt service too little,
-   auction the GPUs after a default. The holders vote on an operator, a refinancing or a sale.
-4. Let the last income stream out, pay everybody, and count every dollar.
-5. Compare each month with what an outlook would have said.
+3. Act as trustee and lenders would: sweep cash while debt service coverage is too low, and auction
+   the GPUs after a default. The holders vote on an operator, a refinancing or a sale.
+4. Wait until the last income stream ends, pay everybody, and check all balances.
+5. Compare each month with the forecast in the investors' outlook.
 """
 
 from __future__ import annotations
@@ -254,8 +254,8 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """Check that the holders' vote blocks the sale for the four months in which the consent of
-        sponsor and trustee is valid."""
+        """Check that the holders' vote blocks the sale. The check runs in each of the four months
+        for which the consent of sponsor and trustee stays valid."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))

@@ -47,7 +47,7 @@ payments = 24
 month = 6
 ```
 
-Amounts are exact: at most six decimals, a dot before them.
+Amounts are read exactly. They use a decimal point, and have at most six decimals.
 """
 
 from __future__ import annotations

@@ -73,7 +73,7 @@ class Authorization:
 
     @property
     def entry(self) -> tuple[int, int]:
-        """Encode this payment as the two words that the settler emits if it succeeds."""
+        """Encode this payment as the two 256-bit words that X402Settler emits on success."""
         payer = int.from_bytes(address_bytes(self.payer))
         return payer << 96 | self.value, int.from_bytes(self.nonce)
 

@@ -1,6 +1,6 @@
-"""Identifiers of the weights that a model server has loaded, to compare with a statement.
+"""Identifiers of the weights that a model server has loaded.
 
-These versions were read:
+They are compared with the model owner's statement. These server versions were examined:
 
 | server | what identifies the weights |
 |---|---|

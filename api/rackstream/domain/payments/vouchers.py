@@ -1,7 +1,7 @@
 """Vouchers, locks and session keys of InferencePayments, and the packed vouchers that
 `contracts/payments/VoucherBatch.sol` reads. Amounts are in 10⁻⁶ dollars.
 
-`domain` is always `payments_domain`'s: a signature is valid for one contract on one chain.
+`domain` always comes from `payments_domain`, so a signature is valid for one contract on one chain.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class SessionAuthorization:
 
     Attributes:
         limit_usd6: Includes the amount already collected.
-        expires_at: The Unix second from which nothing more can be collected.
+        expires_at: The Unix time at which the key expires. Nothing can be collected from then on.
         nonce: The payer's current nonce on chain.
         deadline: The last Unix second at which the authorisation can be submitted.
     """
@@ -267,7 +267,7 @@ class Split:
 
     Attributes:
         collected_usd6: The amount already collected from the channel. The parts come on top of it.
-        parts: 1 to MAX_PARTS pairs of a position in the batch's list of works and 10⁻⁶ dollars.
+        parts: 1 to MAX_PARTS pairs of (index in the batch's list of works, amount in 10⁻⁶ dollars).
     """
 
     collected_usd6: int

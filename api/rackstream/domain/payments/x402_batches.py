@@ -31,7 +31,7 @@ class ExactBatch:
 
     @classmethod
     def of(cls, entries: Sequence[int]) -> ExactBatch:
-        """Decode the words of Settled or SettledAhead, two per payment. Raises Malformed."""
+        """Decode a Settled or SettledAhead event's entries, two per payment. Raises Malformed."""
         if len(entries) % 2:
             raise Malformed("entries", len(entries), "two words for each payment")
         pairs = zip(entries[::2], entries[1::2], strict=True)
@@ -51,7 +51,8 @@ class ExactBatch:
         """Return the credit for the payment at index `place`. `words` come from the Credited event.
         Each word holds a payer and an amount, in the order of the payments.
 
-        Returns None if only some of the payer's payments were credited, because that is ambiguous.
+        Returns None if only some of the payer's payments were credited: the words then do not show
+        which ones.
         """
         payments = enumerate(self.payments)
         payer = self._paid_at(place).payer

@@ -17,8 +17,8 @@ from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch
 from rackstream.types import Address, ClusterId, Digest, EnergySource, GpuId
 
 HEADER: Final = Struct("<II20sQQQB32s65s")
-"""Number of samples, cluster, agent, sequence, throughMs, time of arrival in milliseconds, energy
-source, root of the samples, signature."""
+"""The header's fields are the sample count, cluster, agent, sequence, throughMs, arrival time in
+milliseconds, energy source, samples' Merkle root and signature."""
 
 ROOT_AT: Final = HEADER.size - 65 - 32
 """The position of the samples' root in a packed batch."""

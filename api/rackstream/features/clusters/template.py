@@ -21,7 +21,7 @@ def cluster_lines(
     model: GpuModel, count: int, *, name: str, manifest: str | None, section: str = ""
 ) -> list[str]:
     """Generate the TOML lines for a cluster's share, specification and forecast. `section` nests
-    them in a table of a larger file. Without a `manifest`, they state the number of GPUs."""
+    the lines in a table of a larger file. Without a `manifest`, the lines give a GPU count."""
     prefix, dollars = f"{section}." if section else "", model.dollars * count
     rent_usd6 = model.rent_cents * 10_000
     return [

@@ -65,10 +65,10 @@ class AccountReading:
 
     Attributes:
         borrowed: The share loans taken by any wallet of the same investor, including repaid ones.
-        lent: The open loans that it gave against shares.
-        sales: The Auctions in which it has ever bid.
-        proceeds_usd6: By retired cluster, its part of the proceeds, claimed or not.
-        entries: Its ledger, oldest first.
+        lent: The open share loans in which the account is the lender.
+        sales: The Auctions in which the account has ever bid.
+        proceeds_usd6: The account's part of each retired cluster's proceeds, claimed or not.
+        entries: The account's ledger, oldest first.
         dues: The amounts that a claim would pay, excluding frozen money.
     """
 

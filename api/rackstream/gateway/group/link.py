@@ -1,9 +1,10 @@
 """A connection between two processes that carries many requests at once.
 
-It begins as an HTTP request that upgrades to PROTOCOL. Then both ends send frames: a kind, the
-number of a request, and the lengths of a head and of a body, which follow. A head is a list of
-lines. The frames of one turn of the event loop are written together, so a request costs neither an
-HTTP exchange nor a system call of its own.
+It begins as an HTTP request that upgrades to PROTOCOL. Then both ends send frames. A frame has a
+kind, a request number and two lengths, followed by a head (a list of lines) and a body.
+
+All frames of one event loop iteration are written together, so a request needs no HTTP exchange or
+system call of its own.
 """
 
 from __future__ import annotations

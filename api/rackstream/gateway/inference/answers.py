@@ -149,8 +149,11 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
 
 
 def request_error(status: int, body: bytes) -> RequestError | None:
-    """Parse a server's error response if the request caused it. Otherwise return None, because
-    another server may succeed and the body may reveal internals of the operator's network."""
+    """Parse a server's error response if the request caused the error; otherwise return None.
+
+    Other errors are not for the customer: another server may succeed, and the body may reveal
+    internals of the operator's network.
+    """
     try:
         shape = from_json(body)
     except ValueError:
@@ -187,8 +190,8 @@ def context_error(reason: str, details: Mapping[str, Any] | None = None) -> Requ
 def suspected_error(status: int, body: bytes) -> RequestError | None:
     """Parse a status 500 response as if the request had caused it.
 
-    The customer sees this error only if a retry confirms the suspicion. Returns None for other
-    statuses, or if the server gives no reason.
+    The customer sees this error only if a retry confirms that the request is at fault. Returns None
+    for other statuses, or if the server gives no reason.
     """
     try:
         message, _ = _message(from_json(body))

@@ -5,9 +5,9 @@ one stopped.
 
 1. `accept` verifies and simulates the payment, and reserves it by payer and nonce. The same payment
    is then rejected for any other request.
-2. `settle`, once the usage is known, or else `settle_ahead`, orders the settlement, which
-   `BatchSettler` makes.
-3. `release` must always follow. `PaymentReservations` then forgets payments that were not ordered,
+2. `settle` orders the settlement if the usage is known; otherwise `settle_ahead` does.
+   `BatchSettler` carries out the order.
+3. `release` must always follow. `PaymentReservations` then forgets payments without such an order,
    and records the usage of the others.
 
 A used authorisation is not yet proof of payment, since its payer may have cancelled it. The proof
@@ -69,7 +69,7 @@ because each failure costs gas.
 """
 
 TIMEOUT_SECONDS: Final = 720
-"""How long offers ask a payment to stay valid: the longest answer, plus two minutes to settle."""
+"""The payment validity that offers require: the longest answer time plus two minutes to settle."""
 
 SETTLE_SECONDS: Final = 20.0
 """The time to wait for a settlement before reporting it as pending."""
@@ -151,7 +151,6 @@ class ExactScheme:
         return signed
 
     async def _require_valid(self, signed: ExactPayment) -> None:
-        """Check that the payment could be settled now."""
         self._require_validity_period(signed.authorization)
         await self._require_creditable(signed.authorization)
         await self._require_signature(signed)
@@ -310,9 +309,10 @@ class ExactScheme:
             return 0
 
     def authorization_of(self, payment: Payment) -> Authorization | None:
-        """The payment's authorisation, if the payer's own key has signed it. Raises PaymentRefused.
+        """Return the payment's authorisation if the payer's own key signed it, else None.
 
-        The signature of a contract account can be verified only before the payment is settled.
+        A contract account's signature is not checked here, because it can be verified only before
+        the payment is settled. Raises PaymentRefused for a malformed payment.
         """
         try:
             signed = ExactPayment.from_payload(payment.payload)

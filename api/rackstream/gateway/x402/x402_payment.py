@@ -1,11 +1,11 @@
 """Pays for a request with one authorisation of x402's scheme `exact`.
 
-1. It is settled before its usage is known: before the first byte of a stream, or when a whole
-   answer is ready. It is settled earlier if it could expire before then. Nothing is sent before the
-   transfer is in a block. Confirmations matter only for the records.
-2. What the request has cost so far is recorded before each part is sent.
-3. On `release`, the usage is recorded as the receipt has it. The rest becomes the payer's balance:
-   all of it if nothing was sent, even if the settlement comes late.
+1. The payment is settled in full before a stream's first byte, or when a whole answer is ready. It
+   is settled earlier if it could expire by then. The answer waits until the transfer is in a block,
+   but not for confirmations.
+2. The cost so far is recorded before each part of the answer is sent.
+3. On `release`, the receipt's usage is recorded, and the rest is credited to the payer's balance.
+   If no answer was sent, the whole payment is credited, even if the settlement comes late.
 
 A settlement that takes too long is reported as pending. The receipt names no session key. An
 externally settled payment is not settled again; its unused part is refunded.
@@ -47,8 +47,6 @@ class PaymentUnsettled(PaymentRefused):
 
 
 class X402Payment:
-    """Pays for one request with an accepted x402 payment."""
-
     def __init__(
         self, exact: ExactScheme, payment: AcceptedPayment, receipt_writer: ReceiptWriter
     ) -> None:

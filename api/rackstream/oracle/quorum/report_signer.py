@@ -23,9 +23,9 @@ from rackstream.types import EPOCH_SECONDS, ROUND_SECONDS, ClusterId, Epoch, Sig
 class ReportSigner:
     """Signs at most one report for each cluster, epoch and round.
 
-    1. The report is stored as promised before the signer is called, and its epoch accepts no more
-       samples. This comes first because a remote signer may sign even if its answer is lost.
-    2. The signature is stored before it is returned.
+    1. Store a promise to sign the report, and close its epoch to new samples. This happens before
+       the signer is called, because a remote signer may sign even if its answer is lost.
+    2. Sign, and store the signature before returning it.
 
     A database restored from a backup may lack promises; `abstain` handles that case.
 
@@ -46,11 +46,11 @@ class ReportSigner:
         self._forgotten_at = self._abstains_until = 0
 
     def abstain(self, forgotten_at: int, reporters: int) -> None:
-        """Pause signing for the hours before `forgotten_at`, after a database restore. The reporter
-        may have signed them and lost the record, and must not sign a round twice.
+        """After a database restore, pause signing for the epochs that ended by `forgotten_at`. The
+        reporter may have lost the record of a signature, and must not sign twice in one round.
 
-        The pause lasts an hour, so that the other reporters can post those reports. It lasts only
-        two rounds if they need this reporter for a quorum. Signing resumes in a later round.
+        The pause lasts an hour, so that the other reporters can post those reports. If they need
+        this reporter for a quorum, it lasts only two rounds. Signing resumes in the next round.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at
@@ -65,9 +65,9 @@ class ReportSigner:
         """Sign the proposal's report. Repeated calls return the same signature.
 
         Raises:
-            ProposalRefused: `signed-another`: another report of one of its clusters was promised in
-                this epoch and round, or may have been.
-            Unavailable: The signer does not sign now. The report stays promised.
+            ProposalRefused: With the reason `signed-another`. This reporter has promised, or may
+                have promised, another report for one of these clusters in this epoch and round.
+            Unavailable: The signer is unavailable. The report stays promised.
         """
         set_id, epoch = proposal.reporter_set_id, proposal.epoch
         round_, root = proposal.round, proposal.root
@@ -102,7 +102,6 @@ class ReportSigner:
         return None
 
     async def signed_in(self, reporter_set_id: int, epoch: Epoch) -> list[SignedRoot]:
-        """Return this reporter's signatures for an epoch."""
         return await self.store.signed(reporter_set_id, epoch)
 
     async def restore_closed(

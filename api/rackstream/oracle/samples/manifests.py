@@ -1,12 +1,12 @@
 """Stores GPU manifests, the lists of the clusters' GPUs.
 
-Anybody can submit one. It is accepted if its Merkle root is the cluster's `gpuSetRoot` on chain.
-A large one comes in pages or as a difference (`domain/telemetry/manifest_pages.py`).
+Anybody can submit a manifest. It is accepted if its Merkle root is the cluster's `gpuSetRoot` on
+chain. A large one comes in pages or as a difference (`domain/telemetry/manifest_pages.py`).
 
-Hours are reported in order, so one lost manifest would end a cluster's reports for good. So after a
-week, the hours of a missing manifest are reported as hours without GPUs. No sample is lost, because
-no batch is accepted without the manifest. A reporter that does have the manifest refuses to sign
-such a report.
+Hours are reported in order, so one lost manifest would block all later reports of its cluster. If
+an hour's manifest is still missing after a week, the hour is therefore reported with no GPUs. A
+reporter that has the manifest refuses to sign such a report. No sample is lost, because no batch is
+accepted without the manifest.
 """
 
 from __future__ import annotations
@@ -83,8 +83,6 @@ class _Cache(Generic[_Gpus]):
 
 
 class Manifests:
-    """Stores, downloads and caches the clusters' GPU manifests."""
-
     def __init__(
         self, watch: ChainWatch, store: GpuSetStore, clock: Clock, workers: Workers | None = None
     ) -> None:
@@ -132,9 +130,8 @@ class Manifests:
         return pages is not None
 
     async def put_difference(self, cluster_id: ClusterId, body: bytes) -> tuple[Digest, int]:
-        """Store a manifest that is sent as a difference. Raises the errors of `put`. Also raises
-        GpuSetUnknown or NotFound for a wrong base.
-        """
+        """Store a manifest that is sent as a difference from a base manifest. Raises like `put`,
+        and GpuSetUnknown or NotFound if the base is wrong."""
         roots = await self.roots(cluster_id)
         difference = await asyncio.to_thread(Difference.parse, body)
         _require_cluster(difference.cluster_id, cluster_id)

@@ -1,8 +1,8 @@
-"""Reads stored batches, and folds those of large clusters into blocks.
+"""Reads stored sample batches, and merges ("folds") those of large clusters into blocks.
 
-A batch is either a row of `batches` or in one row of `blocks`. Folding moves it in one transaction,
-and each query reads both tables in one statement, so no query misses a batch. Only rows can be
-found by their id. The other writers are `commits` and `history`.
+A batch is either a row of `batches`, or part of a row of `blocks`. Folding moves it in one
+transaction, and each query reads both tables in one statement, so no query misses a batch. Only
+unfolded batches can be found by id. The modules `commits` and `history` also write these tables.
 """
 
 from __future__ import annotations
@@ -183,8 +183,8 @@ class BatchStore:
         *,
         signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        """Load the batches that overlap a time window, grouped by shard. Blocks may add other
-        batches. With `signed=False`, the blocks' signatures are not loaded."""
+        """Load the batches that overlap a time window, by shard. Blocks are loaded whole, so other
+        batches may be included. With `signed=False`, the blocks' signatures are not loaded."""
         rows = await self._window(
             _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )

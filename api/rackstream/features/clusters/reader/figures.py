@@ -56,7 +56,7 @@ class GrowingAmount:
 
 
 def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
-    """Compute the holders' combined income rate from `now` on. It drops as streams end, to 0."""
+    """Compute the holders' combined income rate from `now` on. It falls to 0 as the streams end."""
     if not share.ends or not share.supply:
         return (Rate(now, Fraction()),)
     # The ends are in stream time, which stops while nobody holds shares. The present stream time
@@ -105,7 +105,7 @@ class IncomeSplit:
     @property
     def rounded(self) -> Mapping[str, int]:
         """Round the parts to cents, so that they add up to the rounded-down total. The holders'
-        part is rounded down, as on all pages. If the total is below a dollar, round nothing."""
+        part is rounded down, as on all pages. Parts of a total below a dollar are not rounded."""
         if self.total < UNIT:
             return self.parts
         cents = add_up_in_cents([*self.parts.values()][::-1])

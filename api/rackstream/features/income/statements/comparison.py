@@ -1,7 +1,7 @@
 """Finds the lines of a statement that are already paid, by their references' hashes on chain.
 
-A line may have been paid under another reference: in another letter case, from another export, or
-from the column that release 0.4.0 chose. It is then not paid again.
+A line is not paid again if it was paid under another reference. That reference may differ in letter
+case, come from another export, or come from the column that release 0.4.0 used.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ class Comparison:
 
     Attributes:
         due: The amount to pay for each line.
-        paid: The number of lines that are paid as the file states them.
-        paid_usd6: The part of all lines that is paid.
+        paid: The number of lines that are already paid in full and have not changed.
+        paid_usd6: The amount already paid, summed over all lines.
         changed: A sentence for each paid line that the file now states differently.
-        renamed: The reference under which a line was paid, if it differs from the line's.
+        renamed: Maps a line's reference to the other reference under which the line was paid.
     """
 
     due: dict[Line, int] = field(default_factory=dict)

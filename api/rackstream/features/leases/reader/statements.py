@@ -1,7 +1,7 @@
 """Asks reporters for a lease's statement until a quorum has signed the same one.
 
-1. Ask all at once, and stop waiting when there is a quorum. An answer counts for the account that
-   signed it, if that is in the oracle's set; URLs need not be trusted.
+1. Ask all reporters at once, and stop waiting when there is a quorum. An answer counts only if its
+   signer is in the oracle's reporter set, so the URLs need not be trusted.
 2. Each reporter covers as many hours as it can. If the answers end at different hours, ask
    again for only the hours that a quorum has covered.
 """
@@ -47,8 +47,6 @@ class AgreedStatement:
 
 
 class _StatementPoll:
-    """The reporters' answers to one request for a statement."""
-
     def __init__(self, reporters: Collection[Address]) -> None:
         self.reporters = reporters
         self.needed = quorum(len(reporters))

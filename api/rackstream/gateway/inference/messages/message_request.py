@@ -4,8 +4,8 @@
 2. A `tool_result` becomes a message with the role `tool`, before the user's text.
 3. Unknown fields and hints such as `cache_control` are ignored: they are not forwarded. An
    unsupported field that would change the answer is rejected, and the error names it.
-4. Tools that Anthropic defines, such as `web_search`, are left out, unless `tool_choice` demands
-   one.
+4. Tools that Anthropic defines, such as `web_search`, are left out. If `tool_choice` demands such a
+   tool, the request is rejected.
 """
 
 from __future__ import annotations
