@@ -59,8 +59,8 @@ class GatewaySettings(BookkeepingSettings):
     the collection's gas cost."""
 
     collect_within_s: int = Field(86_400, ge=1, le=30 * 86_400)
-    """Seconds after which a charge is collected even below the minimum amount, unless its gas costs
-    more. Charges whose session key or lock is about to expire are collected too."""
+    """Seconds after which small charges are collected anyway, if they are worth their gas. They are
+    collected earlier if their session key or lock is about to expire."""
 
     x402_least_usd6: int | None = Field(None, ge=0, le=10**12)
     """Minimum price of a request that can be paid by x402, in 10⁻⁶ dollars. Default: what the gas
@@ -73,13 +73,13 @@ class GatewaySettings(BookkeepingSettings):
     collection."""
 
     lock_above_usd6: int = Field(0, ge=0, le=10**15)
-    """Maximum amount that one channel can owe without a lock, in 10⁻⁶ dollars; less than
-    CREDIT_USD6. Above it, the gateway requests a lock and pays for its transaction. 0: never.
+    """If a session key owes more than this, in 10⁻⁶ dollars, the gateway asks to lock part of the
+    payer's balance, and pays the gas. It must be less than CREDIT_USD6. 0 turns this off.
     """
 
     default_max_tokens: int = Field(1_024, ge=1, le=131_072)
-    """Maximum tokens of an answer if the request sets no limit. Unless this is set, an answer may
-    be longer if the model's context and the payment allow it.
+    """The token limit of an answer whose request sets none. If you do not set this, such an answer
+    can exceed the default, as far as the model's context and the payment allow.
     """
 
     @property

@@ -384,8 +384,7 @@ class DemoScenario:
                 at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
                 await self.chain.move_to(at if now > closing_at else min(at, last_open))
                 if now > closing_at:
-                    # # Save now, so that fewer than CONFIRMATIONS blocks lie between two
-                    # checkpoints.
+                    # Keep fewer than CONFIRMATIONS blocks between two checkpoints.
                     await self.chain.checkpoint()
                 nudge_at = now + patience / 4
             await asyncio.sleep(_POLL_SECONDS)

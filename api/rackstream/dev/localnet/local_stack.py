@@ -156,7 +156,7 @@ class _Run:
     ) -> None:
         self._options, self._saved, self._supervisor = options, saved, supervisor
         self._output, self._say = output, say
-        # # With a real model server, the output is short and omits the built-in clusters.
+        # With a real model server, the output is short and omits the built-in clusters.
         self._tell = say if options.sale is None else lambda _: None
         self._state = options.workspace.state
         if options.sale is not None:

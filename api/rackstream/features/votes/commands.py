@@ -103,7 +103,7 @@ async def propose(
 
     Holders alone can replace sponsor, operator and transfer agent, and cancel forced transfers. To
     replace the operator, give both --operator and --dismiss-operator. Other changes also need the
-    offices.
+    consent of sponsor and trustee.
     """
     from functools import partial
 
@@ -153,7 +153,7 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
 @vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
-    """Let holders vote in a cluster before contract release 0.4.0, by making them its sponsor."""
+    """Make the holders the sponsor, so they can vote. For contract releases 0.2.0 and 0.3.0."""
     from functools import partial
 
     from rackstream.features.loans.messages.calls import describe_state, short_id

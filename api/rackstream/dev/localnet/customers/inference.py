@@ -116,7 +116,7 @@ class InferenceCustomers:
     async def wait_for_gateway_clock(self) -> None:
         """Wait until the gateway's cached chain time expires. After a clock jump, the gateway would
         otherwise refuse x402 payments, because their expiry would seem too far in the future."""
-        # # Once the gateway answers, it has finished any clock reading from before the jump.
+        # Once the gateway answers, it has finished any clock reading from before the jump.
         await self._get("/livez")
         await asyncio.sleep(CACHE_SECONDS)
 
