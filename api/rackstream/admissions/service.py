@@ -30,22 +30,16 @@ from rackstream.errors import ChainError, ConfigurationError, ContractReverted, 
 from rackstream.features.platform.plans import TEST_DOLLARS_USD6, mint
 from rackstream.features.shares.contract import attestation_message, attestation_struct
 from rackstream.formatting import UNIT
-from rackstream.service.health import common_failures, watch_health
-from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
 from rackstream.service.metrics import SendingMetrics
-from rackstream.service.transactions.balance import (
-    BalanceForecaster,
-    PlannedDay,
-    planned,
-    watch_balance,
-)
-from rackstream.service.transactions.sender import Call, Sender
+from rackstream.service.runtime import Runtime
+from rackstream.service.transactions.balance import PlannedDay, planned
+from rackstream.service.transactions.sender import Call
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import AdmissionsSettings
 from rackstream.store.database import Database
 from rackstream.store.investors.applications import Application, ApplicationStore
 from rackstream.store.records import record_of
-from rackstream.store.transactions import TransactionState, TransactionStore
+from rackstream.store.transactions import TransactionState
 
 _log = structlog.get_logger(__name__)
 
@@ -86,18 +80,16 @@ class Admissions:
                 f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD need test money,"
                 f" and chain {deployment.chain_id} has a real stablecoin"
             )
-        self._settings, self._signer, self._clock = settings, signer, clock
+        self._settings, self._signer = settings, signer
         self.address = signer.address
         self.check_url, self.admit_all = settings.check_url, settings.admit_all
         self.metrics = Metrics()
         self._client = client = ChainClient(
             *settings.rpc_urls, chain_id=deployment.chain_id, origin=deployment.origin
         )
-        self.metrics.watch_chain(client)
         self.platform = Platform(client, deployment)
-        self._database = Database(database_url)
-        self._transactions = TransactionStore(self._database)
-        self.store = ApplicationStore(self._database)
+        database = Database(database_url)
+        self.store = ApplicationStore(database)
         self.sign_in = SignIn(client, settings.origins)
         day_usd6 = settings.faucet_day_usd * UNIT
         self.faucet_usd6 = min(TEST_DOLLARS_USD6, day_usd6)
@@ -106,59 +98,38 @@ class Admissions:
         self.decisions = Decisions(
             self.platform, self.store, clock, limits, admits_all=settings.admit_all
         )
-        self._balance = BalanceForecaster(
-            client=client,
-            account=self.address,
-            transactions=self._transactions,
-            plan=_planned_day,
-            max_fee_per_gas=settings.max_fee_per_gas,
+        self._runtime = Runtime(
+            settings, LocalSigner(signer), client, database, clock, self.metrics, plan=_planned_day
         )
-        self._sender = Sender(
-            account=LocalSigner(signer),
-            client=client,
-            clock=clock,
-            store=self._transactions,
-            metrics=self.metrics,
-            max_fee_per_gas=settings.max_fee_per_gas,
-            on_unpaid=self._balance.is_doubted.set,
-        )
+        self._sender = self._runtime.sender
         self.is_started = False
         self._missing_rights: dict[str, str] = {}
 
     async def run(self) -> None:
         """Work until cancelled. Raises ConfigurationError if retrying cannot help."""
-        loops = {
-            "applications": self._keep_sending,
-            "health": lambda: watch_health(self.failures, self.metrics),
-            "nodes": lambda: watch_nodes(self._client, self._check_rights),
-            "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
-        }
+        loops = {"applications": self._keep_sending}
         try:
-            await run_service(
-                start=self.start, loops=loops, metrics=self.metrics, lock=self._database.lock
+            await self._runtime.run(
+                self.start, loops, self.failures, after_node_check=self._check_rights
             )
         finally:
             await self.close()
 
     async def start(self) -> None:
-        await self._client.connect()
-        await self._database.open()
-        contract = self.platform.deployment.contracts["IdentityRegistry"]
-        await self._database.bind(await identity_of(self._client, self.address, contract))
+        contracts = self.platform.deployment.contracts
+        await self._runtime.open()
+        await self._runtime.bind(self.address, contracts["IdentityRegistry"])
         await self._check_rights()
         self.is_started = True
 
     async def close(self) -> None:
-        await self._client.close()
-        await self._database.close()
+        await self._runtime.close()
 
     async def failures(self) -> dict[str, str]:
         """Run the readiness checks. Return an error message for each one that fails."""
         if not self.is_started:
             return {"start": "not connected yet"}
-        folder = self._settings.data_dir
-        found = await common_failures(self._client, self._database, self._balance, folder)
-        return found | self._missing_rights
+        return await self._runtime.failures() | self._missing_rights
 
     async def _check_rights(self) -> None:
         missing = {}
@@ -204,7 +175,7 @@ class Admissions:
             refusal = explain(revert).sentence
         # Read after the simulation, which also fails if the transaction has just been mined.
         await self._sender.refresh_outcomes(purpose)
-        sent = await self._transactions.of(purpose)
+        sent = await self._sender.store.of(purpose)
         for tx in sent:
             if tx.state is TransactionState.MINED and tx.block_number is not None:
                 depth = await depth_of(self._client, self._settings.depth)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Final
@@ -22,13 +22,7 @@ from rackstream.domain.payments.vouchers import MAX_USD6, payments_domain
 from rackstream.domain.revenue.payment_trace import PaymentTrace, ProvenReceipt
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import (
-    Busy,
-    ContractReverted,
-    NotFound,
-    NotStarted,
-    Unavailable,
-)
+from rackstream.errors import Busy, ContractReverted, NotFound, NotStarted, Unavailable
 from rackstream.gateway.billing.credentials import receipts_reader
 from rackstream.gateway.billing.journal import Journal
 from rackstream.gateway.billing.minimum_amounts import MinimumAmounts
@@ -62,11 +56,9 @@ from rackstream.gateway.x402.external_settlements import ExternalSettlements
 from rackstream.gateway.x402.facilitator import Facilitator
 from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.gateway.x402.refunds import RefundSender
-from rackstream.service.health import common_failures, watch_health
-from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
-from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
+from rackstream.service.lifecycle import Loop
+from rackstream.service.runtime import Runtime
 from rackstream.service.transactions.gas_cost import GasCost
-from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import GatewaySettings
 from rackstream.store.customer_receipts import CustomerReceipts, DailySpending
@@ -74,7 +66,6 @@ from rackstream.store.database import Database
 from rackstream.store.journal import JournalStore, StoredReceipt
 from rackstream.store.processes import LEAD, ProcessStore, partition_of
 from rackstream.store.published_batches import PublishedBatchStore
-from rackstream.store.transactions import TransactionStore
 from rackstream.store.voucher_collections import CollectionStore
 from rackstream.store.x402_payments import ExactPaymentStore, PaymentState
 from rackstream.store.x402_refunds import RefundStore
@@ -183,30 +174,21 @@ class Gateway:
             settings.fixed_collect_least_usd6,
             settings.x402_least_usd6,
         )
-        transactions = TransactionStore(database)
-        sender = Sender(
-            account=LocalSigner(signer),
-            client=client,
-            clock=clock,
-            store=transactions,
-            metrics=self.metrics,
-            max_fee_per_gas=settings.max_fee_per_gas,
-            turn=self._processes.sending if is_shared else nullcontext,
-            on_unpaid=lambda: self._balance.is_doubted.set(),
-        )
-        self.metrics.watch_chain(client)
-        self._balance = BalanceForecaster(
-            client=client,
-            account=self.address,
-            transactions=transactions,
+        self._runtime = Runtime(
+            settings,
+            LocalSigner(signer),
+            client,
+            database,
+            clock,
+            self.metrics,
             plan=lambda: planned_day(settings.collect_s),
-            max_fee_per_gas=settings.max_fee_per_gas,
+            turn=self._processes.sending if is_shared else nullcontext,
         )
+        sender = self._runtime.sender
         self._channel_locks = ChannelLocks(
             client=client,
             payments=payments,
             accounts=self.accounts,
-            transactions=transactions,
             sender=sender,
             gateway=self.address,
         )
@@ -228,7 +210,6 @@ class Gateway:
             payments=payments,
             accounts=reports if is_shared else self.accounts,
             store=self.collections,
-            transactions=transactions,
             sender=sender,
             gateway=self.address,
             clock=clock,
@@ -250,7 +231,6 @@ class Gateway:
             settler=self._settler,
             store=self._exact_payments,
             reservations=self._reservations,
-            transactions=transactions,
             sender=sender,
             gateway=self.address,
             clock=clock,
@@ -269,7 +249,6 @@ class Gateway:
             payments=payments,
             signer=signer,
             store=self._refunds,
-            transactions=transactions,
             sender=sender,
             clock=clock,
             metrics=self.metrics,
@@ -284,37 +263,31 @@ class Gateway:
         self._is_started = False
 
     async def run(self) -> None:
-        """Run until cancelled. Raises the same errors as `run_service`."""
+        """Run until cancelled. Raises the same errors as `Runtime.run`."""
+        loops: dict[str, Loop] = {
+            "journal": self._journal.run,
+            "accounts": lambda: self.accounts.run(self._settings.poll_seconds),
+            "standings": self._cluster_monitor.run,
+            "leases": lambda: self._lease_monitor.run(self._clock),
+            "models": self.model_info.run,
+            "fleet": self._fleet_watcher.run,
+            **self._leading_loops(),
+            "sales": self._watch_sales,
+            "lock": self._channel_locks.run,
+        }
         try:
-            await run_service(
-                start=self._start,
-                loops={
-                    "journal": self._journal.run,
-                    "accounts": lambda: self.accounts.run(self._settings.poll_seconds),
-                    "standings": self._cluster_monitor.run,
-                    "leases": lambda: self._lease_monitor.run(self._clock),
-                    "models": self.model_info.run,
-                    "fleet": self._fleet_watcher.run,
-                    **self._leading_loops(),
-                    "sales": self._watch_sales,
-                    "health": lambda: watch_health(self.failures, self.metrics),
-                    "lock": self._channel_locks.run,
-                    "nodes": lambda: watch_nodes(self._client, self._minimum_amounts.refresh),
-                    "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
-                },
-                metrics=self.metrics,
-                lock=self._database.lock,
+            await self._runtime.run(
+                self._start, loops, self.failures, after_node_check=self._minimum_amounts.refresh
             )
         finally:
             if self.membership is not None:
                 self.membership.peers.close()
             await self._upstreams.close()
-            await self._client.close()
-            await self._database.close()
+            await self._runtime.close()
 
-    def _leading_loops(self) -> dict[str, Callable[[], Awaitable[None]]]:
+    def _leading_loops(self) -> dict[str, Loop]:
         """Return the loops that only the leader process runs, and the loop that elects it."""
-        loops: dict[str, Callable[[], Awaitable[None]]] = {
+        loops: dict[str, Loop] = {
             "collect": self._collector.run,
             "settle": lambda: self._batch_settler.run(self._settings.poll_seconds),
             "refund": self._refund_sender.run,
@@ -407,8 +380,7 @@ class Gateway:
         """Run the readiness checks. Return an error message for each dependency that fails."""
         if not self._is_started:
             return {"start": "not connected to the database and the node yet"}
-        folder = self._settings.data_dir
-        found = await common_failures(self._client, self._database, self._balance, folder)
+        found = await self._runtime.failures()
         if self._journal.failure is not None:
             found.setdefault("database", self._journal.failure.message)
         if not any(health.is_live for health in self.fleet.health.values()):
@@ -431,11 +403,9 @@ class Gateway:
             self.metrics.uncollected.set(await self.collections.due_usd6() if is_leading else 0)
 
     async def _start(self) -> None:
-        await self._client.connect()
-        await self._database.open()
+        await self._runtime.open()
         await self._require_registered(self.fleet)
-        contract = self._deployment.contracts["InferencePayments"]
-        await self._database.bind(await identity_of(self._client, self.address, contract))
+        await self._runtime.bind(self.address, self._deployment.contracts["InferencePayments"])
         if self.membership is None:
             for process in await self._processes.all():
                 await self._processes.evict(process.id)

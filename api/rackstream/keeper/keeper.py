@@ -27,19 +27,18 @@ from rackstream.chain.record.directory import Directory
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import ChainError, NotStarted, Unavailable
+from rackstream.errors import ChainError, Unavailable
 from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
-from rackstream.service.health import common_failures, watch_health
-from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
-from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
-from rackstream.service.transactions.sender import Call, Sender
+from rackstream.service.lifecycle import Loop
+from rackstream.service.runtime import Runtime
+from rackstream.service.transactions.sender import Call
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import KeeperSettings
 from rackstream.store.database import Database
-from rackstream.store.transactions import TransactionState, TransactionStore
+from rackstream.store.transactions import TransactionState
 from rackstream.tls import tls_context
 from rackstream.types import Digest
 
@@ -83,8 +82,6 @@ class Keeper:
         self._client = client = ChainClient.for_deployment(
             deployment, *settings.rpc_urls, is_following=True
         )
-        self._database = Database(database_url)
-        self._transactions = TransactionStore(self._database)
         self._platform = platform = Platform(client, deployment)
         self._http = httpx.AsyncClient(
             verify=tls_context(), limits=httpx.Limits(max_connections=None)
@@ -94,24 +91,17 @@ class Keeper:
         self._follows = bool(settings.platform_url and not settings.reporters)
         reporters = self._directory.reporter_urls if self._follows else settings.reporters
         self._finders = task_finders(settings, context, self._http, reporters)
-        self._sender = Sender(
-            account=LocalSigner(signer),
-            client=client,
-            clock=clock,
-            store=self._transactions,
-            metrics=self.metrics,
-            max_fee_per_gas=settings.max_fee_per_gas,
-            on_unpaid=lambda: self._balance.is_doubted.set(),
-        )
-        self.metrics.watch_chain(client)
-        self._balance = BalanceForecaster(
-            client=client,
-            account=self.address,
-            transactions=self._transactions,
+        self._runtime = Runtime(
+            settings,
+            LocalSigner(signer),
+            client,
+            Database(database_url),
+            clock,
+            self.metrics,
             plan=lambda: planned_day(platform.registry, settings.interval_s),
-            max_fee_per_gas=settings.max_fee_per_gas,
             day_limit_wei=settings.day_wei,
         )
+        self._sender = self._runtime.sender
         # By purpose: when a task was first seen to be due, in loop time and in clock time.
         self._due_since: dict[str, tuple[float, int]] = {}
         # Fees of mined transactions, which do not change.
@@ -121,33 +111,23 @@ class Keeper:
 
     async def run(self) -> None:
         """Work until cancelled. Raises ConfigurationError if retrying cannot help."""
+        loops: dict[str, Loop] = {
+            "tasks": self._run,
+            # Searches have their own loops, so that a slow one does not delay distributions.
+            **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
+            **({"directory": self._directory.follow} if self._follows else {}),
+        }
         try:
-            await run_service(
-                start=self._start,
-                loops={
-                    "tasks": self._run,
-                    # Searches have their own loops, so that a slow one does not delay
-                    # distributions.
-                    **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
-                    **({"directory": self._directory.follow} if self._follows else {}),
-                    "health": lambda: watch_health(self.failures, self.metrics),
-                    "nodes": lambda: watch_nodes(self._client),
-                    "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
-                },
-                metrics=self.metrics,
-                lock=self._database.lock,
-            )
+            await self._runtime.run(self._start, loops, self.failures)
         finally:
             await self._http.aclose()
-            await self._client.close()
-            await self._database.close()
+            await self._runtime.close()
 
     async def failures(self) -> dict[str, str]:
         """Return the problems that prevent the keeper from working now, by subject."""
         if not self._is_started:
-            return {"start": NotStarted("not connected yet").message}
-        folder = self._settings.data_dir
-        return await common_failures(self._client, self._database, self._balance, folder)
+            return {"start": "not connected yet"}
+        return await self._runtime.failures()
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -156,10 +136,8 @@ class Keeper:
 
     async def _start(self) -> None:
         deployment = self._platform.deployment
-        await self._client.connect()
-        await self._database.open()
-        contract = deployment.contracts["Waterfall"]
-        await self._database.bind(await identity_of(self._client, self.address, contract))
+        await self._runtime.open()
+        await self._runtime.bind(self.address, deployment.contracts["Waterfall"])
         self._is_started = True
         _log.info("started", chain=deployment.chain_id)
 
@@ -214,13 +192,13 @@ class Keeper:
     async def _is_mined(self, task: Task) -> bool:
         # A reorganisation may have removed the block: then the task is due again.
         await self._sender.refresh_outcomes(task.purpose)
-        known = await self._transactions.of(task.purpose)
+        known = await self._sender.store.of(task.purpose)
         return any(tx.state is TransactionState.MINED for tx in known)
 
     async def _spent_wei(self) -> int:
         """Return the fees of the last 24 hours. Log a warning when they reach the budget."""
         since = self._clock.now_ms() - _DAY_MS
-        recent = [tx.hash for tx in await self._transactions.since(since)]
+        recent = [tx.hash for tx in await self._sender.store.since(since)]
         self._costs = {
             tx_hash: self._costs[tx_hash] for tx_hash in recent if tx_hash in self._costs
         }

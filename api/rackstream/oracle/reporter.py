@@ -65,10 +65,8 @@ from rackstream.oracle.samples.proof_exchange import ProofExchange, known_roster
 from rackstream.oracle.samples.shard_closer import ShardCloser
 from rackstream.oracle.samples.sharded_evidence import ShardedEvidence
 from rackstream.oracle.samples.workers import Workers
-from rackstream.service.health import common_failures, watch_health
-from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
-from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
-from rackstream.service.transactions.sender import Sender
+from rackstream.service.lifecycle import Loop
+from rackstream.service.runtime import Runtime
 from rackstream.service.transactions.signers import SigningAccount
 from rackstream.settings import OracleSettings
 from rackstream.store.agreements import AgreementStore
@@ -80,7 +78,6 @@ from rackstream.store.samples.commits import CommitStore
 from rackstream.store.samples.history import HistoryStore
 from rackstream.store.samples.proofs import ProofStore
 from rackstream.store.signed_reports import SignedReportStore
-from rackstream.store.transactions import TransactionStore
 from rackstream.types import UINT32_MAX, Epoch
 
 _log = structlog.get_logger(__name__)
@@ -123,7 +120,7 @@ class Reporter:
         self._watch = watch = ChainWatch(platform)
         self._clock: Clock = NewestBlockClock(watch) if settings.uses_chain_clock else SystemClock()
         clock = self._clock
-        self._database = database = Database(database_url)
+        database = Database(database_url)
         self._http, self._peers = connect(settings.peers, signer.address, settings.peer_timeout_s)
         self._directory = Directory(self._client, oracle_at, settings.platform_url)
         first_sharded = schedule.first_sharded_epoch() or UINT32_MAX
@@ -233,21 +230,20 @@ class Reporter:
             peers=self._current_peers,
             metrics=self.metrics,
         )
-        transactions = TransactionStore(database)
+        self._runtime = Runtime(
+            settings,
+            transmitter,
+            self._client,
+            database,
+            clock,
+            self.metrics,
+            plan=lambda: planned_day(watch.oracle, watch.registry),
+        )
         self._transmitter = Transmitter(
             watch=watch,
             clock=clock,
             agreements=agreements,
-            store=transactions,
-            sender=Sender(
-                account=transmitter,
-                client=self._client,
-                clock=clock,
-                store=transactions,
-                metrics=self.metrics,
-                max_fee_per_gas=settings.max_fee_per_gas,
-                on_unpaid=lambda: self._balance.is_doubted.set(),
-            ),
+            sender=self._runtime.sender,
             finalizer=Finalizer(account=signer.address, watch=watch, clock=clock, store=reports),
             confirmations=settings.depth,
         )
@@ -348,55 +344,44 @@ class Reporter:
             reports=reports,
             metrics=self.metrics,
         )
-        self._balance = BalanceForecaster(
-            client=self._client,
-            account=transmitter.address,
-            transactions=transactions,
-            plan=lambda: planned_day(watch.oracle, watch.registry),
-            max_fee_per_gas=settings.max_fee_per_gas,
-        )
         self._is_started = False
         # Why the database cannot be used yet.
         self._start_failure: RackstreamError | None = NotStarted("not connected yet")
         self.ingest.on_accepted(self._proposer.wake)
         for wake in (self._proposer.wake, self._transmitter.on_block, self._report_indexer.wake):
             watch.on_block(wake)
-        self.metrics.watch_chain(self._client)
         self.metrics.max_fee.set(settings.max_fee_per_gas)
         self.metrics.expect_peers(self._peers, REASONS | {PeerUnavailable.code, BadSignature.code})
         watch.on_block(lambda: self.metrics.block.set(watch.snapshot.block.number))
         watch.on_block(lambda: self.metrics.base_fee.set(watch.snapshot.block.base_fee))
 
     async def run(self) -> None:
-        """Run until cancelled. Raises the same errors as `run_service`."""
+        """Run until cancelled. Raises the same errors as `Runtime.run`."""
         poll = self._settings.poll_ms / 1_000
-        follow = {"directory": lambda: self._directory.follow(self._exchange_urls)}
+        loops: dict[str, Loop] = {
+            "signers": self._check_signers,
+            "watch": lambda: self._watch.run(self._settings.poll_seconds),
+            "agree": lambda: self._proposer.run(poll),
+            "close": self._preparation.close,
+            "fold": self._preparation.fold,
+            "archive": lambda: self._archivist.run(poll),
+            "transmit": lambda: self._transmitter.run(self._client.pace(poll, 4)),
+            "follow": self._report_indexer.run,
+            "vigil": self.equivocation_detector.run,
+            "rules": self._rules_watch.run,
+            "manifests": self._manifest_exchange.run,
+            "leases": self.lease_statements.run,
+            "gauges": self._gauges.run,
+        }
+        if self._settings.platform_url:
+            loops["directory"] = lambda: self._directory.follow(self._exchange_urls)
         try:
-            await run_service(
-                start=self._start,
+            await self._runtime.run(
+                self._start,
+                loops,
+                self._failures,
                 on_wait=self._start_waits,
-                # These names are labels in the metrics.
-                loops={
-                    "nodes": lambda: watch_nodes(self._client, self._export_nodes),
-                    "signers": self._check_signers,
-                    "watch": lambda: self._watch.run(self._settings.poll_seconds),
-                    "agree": lambda: self._proposer.run(poll),
-                    "close": self._preparation.close,
-                    "fold": self._preparation.fold,
-                    "archive": lambda: self._archivist.run(poll),
-                    "transmit": lambda: self._transmitter.run(self._client.pace(poll, 4)),
-                    "follow": self._report_indexer.run,
-                    "vigil": self.equivocation_detector.run,
-                    "rules": self._rules_watch.run,
-                    "manifests": self._manifest_exchange.run,
-                    "leases": self.lease_statements.run,
-                    "health": lambda: watch_health(self._failures, self.metrics),
-                    "gauges": self._gauges.run,
-                    "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
-                    **(follow if self._settings.platform_url else {}),
-                },
-                metrics=self.metrics,
-                lock=self._database.lock,
+                after_node_check=self._export_nodes,
             )
         finally:
             await self._close()
@@ -417,8 +402,7 @@ class Reporter:
         """Whether the reporter can work now, and what prevents it."""
         failures = {"database": self._start_failure.message} if self._start_failure else {}
         if self._is_started:
-            folder = self._settings.data_dir
-            failures = await common_failures(self._client, self._database, self._balance, folder)
+            failures = await self._runtime.failures()
         if signer := self._signer_failure():
             failures["signer"] = signer
         try:
@@ -458,10 +442,9 @@ class Reporter:
             self._start_failure = error
 
     async def _start(self) -> None:
-        await self._client.connect()
-        await self._database.open()
+        await self._runtime.open()
         oracle = self._deployment.contracts["MetricsOracle"]
-        await self._database.bind(await identity_of(self._client, self.address, oracle))
+        await self._runtime.bind(self.address, oracle)
         snapshot = await self._watch.refresh()
         await self.report_signer.restore_closed(
             snapshot.reporter_set_id, dict(snapshot.next_epochs)
@@ -521,5 +504,4 @@ class Reporter:
         await self._http.aclose()
         for account in set(self._accounts.values()):
             await account.close()
-        await self._client.close()
-        await self._database.close()
+        await self._runtime.close()

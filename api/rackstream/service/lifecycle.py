@@ -1,9 +1,7 @@
-"""A service's lifecycle: it starts once the database and the node are available, then runs its
-loops.
+"""Retries a service's start, and keeps its loops running.
 
-1. The process locks the service's database while it runs, so no second process can use it.
-2. Starting is retried while the database or the node is unreachable.
-3. A loop that crashes is restarted after a growing pause. An unreachable or misbehaving node or
+1. Starting is retried while the database or the node is unreachable.
+2. A loop that crashes is restarted after a growing pause. An unreachable or misbehaving node or
    database is not a crash: the loop waits and tries again.
 """
 
@@ -11,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from typing import Final
 
 import structlog
@@ -19,25 +16,18 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.concurrency import cancel
-from rackstream.errors import (
-    ChainError,
-    ConfigurationError,
-    RackstreamError,
-    Unavailable,
-    WrongChain,
-)
+from rackstream.errors import ChainError, RackstreamError, Unavailable, WrongChain
 from rackstream.service.metrics import ServiceMetrics
 from rackstream.store.database import DatabaseIdentity
-from rackstream.store.database_lock import DatabaseLock
 from rackstream.types import Address, Digest
 
 _log = structlog.get_logger(__name__)
 
 
+Loop = Callable[[], Awaitable[None]]
+
 _MIN_PAUSE_SECONDS: Final = 0.5
 _MAX_PAUSE_SECONDS: Final = 30.0
-
-_NODES_SECONDS: Final = 15.0
 
 _TEMPORARY: Final = (Unavailable, ChainError, WrongChain)
 
@@ -45,9 +35,7 @@ _TEMPORARY: Final = (Unavailable, ChainError, WrongChain)
 _STABLE_SECONDS: Final = 60.0
 
 
-async def supervise(
-    loops: Mapping[str, Callable[[], Awaitable[None]]], metrics: ServiceMetrics
-) -> None:
+async def supervise(loops: Mapping[str, Loop], metrics: ServiceMetrics) -> None:
     """Run all loops until cancelled, independently of each other. A loop that crashes is logged and
     restarted, after a pause that grows with each crash. A loop whose node or database is
     unavailable is restarted after the shortest pause.
@@ -64,9 +52,7 @@ async def supervise(
             await cancel(*tasks)
 
 
-async def _keep_running(
-    name: str, loop: Callable[[], Awaitable[None]], metrics: ServiceMetrics
-) -> None:
+async def _keep_running(name: str, loop: Loop, metrics: ServiceMetrics) -> None:
     metrics.expect_loop(name)
     pause = _MIN_PAUSE_SECONDS
     clock = asyncio.get_running_loop()
@@ -93,53 +79,12 @@ async def _keep_running(
 _START_PAUSE_SECONDS: Final = 0.5
 
 
-async def run_service(
-    *,
-    start: Callable[[], Awaitable[None]],
-    on_wait: Callable[[RackstreamError], None] = lambda _: None,
-    loops: Mapping[str, Callable[[], Awaitable[None]]],
-    metrics: ServiceMetrics,
-    lock: DatabaseLock,
-) -> None:
-    """Start a service and run its loops until cancelled. The start is retried while the database
-    or the node is unavailable; `on_wait` gets each error.
-
-    Raises:
-        ConfigurationError: Retrying cannot help: the node is on another chain, or the database
-            belongs to another account or is in use by another process.
-    """
-    try:
-        await retry_start(start, on_wait)
-        async with asyncio.TaskGroup() as group:
-            group.create_task(supervise(loops, metrics), name="work")
-            # This ends only with an error, when another process has taken the database.
-            group.create_task(lock.keep(), name="database-lock")
-    except* ConfigurationError as errors:
-        raise errors.exceptions[0] from None
-
-
 async def identity_of(
     client: ChainClient, account: Address, contract: ContractRecord
 ) -> DatabaseIdentity:
     """Return the identity that ties a service's database to its account, chain and contract."""
     origin = await client.block(contract.block)
     return DatabaseIdentity(account, client.chain_id, contract.address, Digest(origin.hash))
-
-
-async def watch_nodes(
-    client: ChainClient, then: Callable[[], Awaitable[None]] | None = None
-) -> None:
-    """Check all nodes periodically until cancelled, and call `then` after each check."""
-    while True:
-        # Ignore failures here: the loops that need a node report them.
-        with suppress(RackstreamError):
-            await client.check()
-        if then is not None:
-            with suppress(RackstreamError):
-                await then()
-        await asyncio.sleep(
-            client.pace(_NODES_SECONDS, _NODES_SECONDS if client.nodes[1:] else 120)
-        )
 
 
 async def retry_start(

@@ -87,7 +87,7 @@ def collecting(records: Records, *, interval_seconds: float = 3_600) -> Collecto
     gas_cost._wei_per_gas = 10**9
     parts: Any = {
         "client": records, "payments": records, "accounts": records, "store": records,
-        "transactions": None, "sender": SimpleNamespace(record_outcomes=nothing),
+        "sender": SimpleNamespace(record_outcomes=nothing),
         "clock": SimpleNamespace(now=lambda: NOW),
         "metrics": Metrics(),
     }  # fmt: skip

@@ -203,7 +203,6 @@ class TransmitterSetup:
             watch=watch,
             clock=self.clock,
             agreements=self.agreements,
-            store=self.transactions,
             sender=sender,
             finalizer=Finalizer(
                 account=SIGNER.address, watch=watch, clock=self.clock, store=self.reports

@@ -40,7 +40,7 @@ from rackstream.gateway.billing.minimum_amounts import MinimumAmounts
 from rackstream.gateway.metrics import Metrics
 from rackstream.gateway.vouchers.ledger import Channel
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
-from rackstream.store.transactions import TransactionState, TransactionStore
+from rackstream.store.transactions import TransactionState
 from rackstream.store.voucher_collections import Collection, CollectionStore, Due, Leaf, Place
 from rackstream.types import Address, ClusterId, Digest
 
@@ -126,7 +126,6 @@ class Collector:
     payments: InferencePayments
     accounts: Debtors
     store: CollectionStore
-    transactions: TransactionStore
     sender: Sender
     gateway: Address
     clock: Clock
@@ -400,7 +399,7 @@ class Collector:
     # -- recording its result ----------------------------------------------------------------------
 
     async def _mined(self, batch: Collection) -> Mined | None:
-        for transaction in await self.transactions.of(_purpose(batch)):
+        for transaction in await self.sender.store.of(_purpose(batch)):
             is_expected = transaction.state is TransactionState.MINED
             mined = await self.client.receipt(transaction.hash, is_expected=is_expected)
             if mined is not None and mined.succeeded:
@@ -435,7 +434,7 @@ class Collector:
         """Whether the contract rejects the batch, and none of its transactions can be mined any
         more.
         """
-        for transaction in await self.transactions.of(_purpose(batch)):
+        for transaction in await self.sender.store.of(_purpose(batch)):
             if transaction.state in (TransactionState.PENDING, TransactionState.MINED):
                 return False
         try:

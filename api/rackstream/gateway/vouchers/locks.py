@@ -25,7 +25,6 @@ from rackstream.errors import ChainError, ContractReverted, PaymentRefused, Unav
 from rackstream.gateway.vouchers.accounts import Accounts
 from rackstream.gateway.vouchers.ledger import Channel
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
-from rackstream.store.transactions import TransactionStore
 from rackstream.types import Address
 
 _log = structlog.get_logger(__name__)
@@ -44,7 +43,6 @@ class ChannelLocks:
     client: ChainClient
     payments: InferencePayments
     accounts: Accounts
-    transactions: TransactionStore
     sender: Sender
     gateway: Address
 
@@ -123,7 +121,7 @@ class ChannelLocks:
     async def _send(self, lock: Lock) -> None:
         data = self.payments.encode_lock(lock)
         purpose = f"lock/{keccak256(data).hex()}"
-        for transaction in await self.transactions.of(purpose):
+        for transaction in await self.sender.store.of(purpose):
             mined = await self.client.receipt(transaction.hash)
             if mined is not None and mined.succeeded:
                 newest = (await self.client.block()).number

@@ -34,7 +34,6 @@ from rackstream.domain.signing.merkle import merkle_root
 from rackstream.errors import ChainError, PaymentRefused, Unavailable
 from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
-from rackstream.store.transactions import TransactionStore
 from rackstream.store.x402_payments import (
     AcceptedPayment,
     Batch,
@@ -77,7 +76,6 @@ class BatchSettler:
     settler: X402Settler
     store: ExactPaymentStore
     reservations: PaymentReservations
-    transactions: TransactionStore
     sender: Sender
     gateway: Address
     clock: Clock
@@ -137,7 +135,7 @@ class BatchSettler:
         """The transaction that settled a payment, or else the last one that was sent for it."""
         if known.tx_hash is not None or known.batch_id is None:
             return known.tx_hash
-        sent = await self.transactions.of(f"settle/{known.batch_id}")
+        sent = await self.sender.store.of(f"settle/{known.batch_id}")
         return Digest(sent[-1].hash) if sent else None
 
     async def run(self, poll_seconds: float = _POLL_SECONDS) -> None:
@@ -269,7 +267,7 @@ class BatchSettler:
         """Return the mined transaction that settled the batch, or None. Duplicates have no
         effect."""
         idle = None
-        for transaction in await self.transactions.of(batch.purpose):
+        for transaction in await self.sender.store.of(batch.purpose):
             mined = await self.client.receipt(transaction.hash)
             if mined is None or not mined.succeeded:
                 continue

@@ -31,7 +31,6 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, ContractReverted, Unavailable
 from rackstream.gateway.metrics import Metrics
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
-from rackstream.store.transactions import TransactionStore
 from rackstream.store.x402_refunds import Refund, RefundStore
 from rackstream.types import Digest
 
@@ -56,7 +55,6 @@ class RefundSender:
     payments: InferencePayments
     signer: Signer
     store: RefundStore
-    transactions: TransactionStore
     sender: Sender
     clock: Clock
     metrics: Metrics
@@ -176,7 +174,7 @@ class RefundSender:
         """Return the confirmed transaction that paid the refund, whoever sent it, or None."""
         if not await self._is_used(refund, confirmed):
             return None
-        for transaction in await self.transactions.of(refund.purpose):
+        for transaction in await self.sender.store.of(refund.purpose):
             mined = await self.client.receipt(transaction.hash)
             if mined is not None and mined.succeeded:
                 return Digest(mined.tx_hash)

@@ -31,7 +31,7 @@ from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.onchain.finalizer import Finalizer
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
 from rackstream.store.agreements import AgreedReport, AgreementStore
-from rackstream.store.transactions import Outcome, TransactionStore
+from rackstream.store.transactions import Outcome
 from rackstream.types import MAX_REPORTERS
 
 _log = structlog.get_logger(__name__)
@@ -44,7 +44,6 @@ class Transmitter:
     watch: ChainWatch
     clock: Clock
     agreements: AgreementStore
-    store: TransactionStore
     sender: Sender
     finalizer: Finalizer
     confirmations: int | None
@@ -61,7 +60,7 @@ class Transmitter:
 
     async def enqueue(self, report: AgreedReport) -> None:
         """Queue a stored report for posting, even if it was posted before a reorganisation."""
-        await self.store.reopen(report.reporter_set_id, report.root)
+        await self.sender.store.reopen(report.reporter_set_id, report.root)
         self._wake.set()
 
     async def run(self, poll_seconds: float) -> None:
@@ -102,14 +101,14 @@ class Transmitter:
         posted."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
-        if not nonce or await self.store.signed_with(account, nonce - 1):
+        if not nonce or await self.sender.store.signed_with(account, nonce - 1):
             return False
         # People may use the account too, so an unknown nonce does not prove that data was lost.
         others = 0
         async for event in self._oracle.newest_first(["ReportPosted"], from_block=first_block):
             if event.fields["transmitter"] == account:
                 purpose = f"report/{event.fields['reporterSetId']}/{event.fields['root'].hex()}"
-                return not await self.store.of(purpose)
+                return not await self.sender.store.of(purpose)
             if (others := others + 1) > MAX_REPORTERS:
                 break
         return False
@@ -129,7 +128,9 @@ class Transmitter:
             outcome = Outcome.SUPERSEDED
         else:
             return False
-        await self.store.settle(report.reporter_set_id, report.root, outcome, self.clock.now_ms())
+        await self.sender.store.settle(
+            report.reporter_set_id, report.root, outcome, self.clock.now_ms()
+        )
         await self.sender.refresh_outcomes(_purpose(report))
         _log.info(
             "report settled", epoch=report.epoch, root=to_hex(report.root), outcome=str(outcome)
