@@ -164,12 +164,12 @@ def _settings() -> Iterator[str]:
 
 def rest_documents() -> Mapping[str, dict[str, Any]]:
     """Each service's OpenAPI document. The applications are created, not run."""
-    idle: Any = SimpleNamespace(run=None, facilitator=None, membership=None)
+    idle: Any = SimpleNamespace(facilitator=None, membership=None)
     return {
-        "admissions": create_admissions(idle, print, "").openapi(),
-        "gateway": create_gateway(idle, print, 0).openapi(),
-        "keeper": create_keeper(idle, print).openapi(),
-        "reporter": create_reporter(idle, print).openapi(),
+        "admissions": create_admissions(idle, "").openapi(),
+        "gateway": create_gateway(idle, 0).openapi(),
+        "keeper": create_keeper(idle).openapi(),
+        "reporter": create_reporter(idle).openapi(),
         "web": create_api(ROUTES, ()).openapi(),
     }
 

@@ -159,7 +159,7 @@ CONFIGURED = {
     "admissions/service",
     "agent/preflight", "gateway/gateway", "gateway/preflight/checks", "keeper/finders",
     "keeper/keeper", "oracle/preflight", "oracle/reporter", "oracle/worker",
-    "service/preflight/chain", "service/preflight/host", "service/runtime",
+    "service/preflight/chain", "service/preflight/host", "service/runtime", "web/app",
 }  # fmt: skip
 """They assemble or check a service, and get its whole settings. Components get single values."""
 

@@ -32,6 +32,7 @@ from rackstream.chain.views import IncomeKind
 from rackstream.web.app import create_app
 from tests.support.browser_wallet import BrowserWallet
 from tests.support.clock import ManualClock
+from tests.support.pages import web_settings
 from tests.support.required import require
 from tests.support.scenario import SHARE, USD, Scenario
 from tests.support.system import deploy_share
@@ -147,7 +148,7 @@ async def server(market: Market, urls: dict[str, str]) -> AsyncIterator[httpx.As
     client = BatchingClient(
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
-    app = create_app(client, market.deployment, ManualClock(0), depth=0, cache_seconds=0, **urls)
+    app = create_app(client, market.deployment, ManualClock(0), web_settings(**urls))
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app, raise_app_exceptions=False), base_url=ORIGIN
     ) as server:

@@ -14,6 +14,7 @@ from rackstream.web.app import create_app
 from tests.browser.conftest import ORIGIN
 from tests.support.clock import ManualClock
 from tests.support.enforcement import ALL, attest_replacement
+from tests.support.pages import web_settings
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -149,7 +150,7 @@ async def test_portfolio__since_a_block_that_is_not_final__is_of_the_newest(mark
     client = BatchingClient(
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
-    app = create_app(client, market.deployment, ManualClock(0), depth=3, cache_seconds=0)
+    app = create_app(client, market.deployment, ManualClock(0), web_settings(confirmations=3))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url=ORIGIN) as server:
         for since, block in (("0", newest - 3), (str(newest - 2), newest), ("x", newest - 3)):

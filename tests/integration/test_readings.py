@@ -29,6 +29,7 @@ from rackstream.types import Address, ClusterId
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.isolation import restored_chain
+from tests.support.pages import web_settings
 from tests.support.scenario import SHARE, Scenario
 from tests.support.web import deployment_of
 
@@ -240,7 +241,7 @@ async def test_shared_by_key__more_keys_than_kept__forgets_the_oldest():
 
 
 async def test_clusters_page__more_than_fit__leads_to_the_others(fleet, client):
-    app = create_app(client, fleet.deployment, ManualClock(), depth=0, cache_seconds=60)
+    app = create_app(client, fleet.deployment, ManualClock(), web_settings(cache_ms=60_000))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:
         shown, path = list[int](), "/"

@@ -26,7 +26,8 @@ async def app(scope, receive, send):
     await send({{"type": "http.response.start", "status": 200, "headers": headers}})
     await send({{"type": "http.response.body", "body": str(length).encode()}})
 
-sys.exit(serve(lambda _: app, listen("127.0.0.1", int(sys.argv[1])), {PATIENCE_SECONDS}))
+listener = listen("127.0.0.1", int(sys.argv[1]))
+sys.exit(serve(app, listener, patience_seconds={PATIENCE_SECONDS}))
 """
 
 

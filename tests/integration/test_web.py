@@ -23,6 +23,7 @@ from rackstream.web import cluster_pages, gpu_map
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.own_node import Node
+from tests.support.pages import web_settings
 from tests.support.scenario import EPOCH_SECONDS, USD, Scenario
 from tests.support.web import HOSTILE_NAME, Market, open_market
 
@@ -50,7 +51,7 @@ async def browser(market: Market) -> AsyncIterator[httpx.AsyncClient]:
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
     clock = ManualClock(int(chain.blocks.head.timestamp) * 1_000)
-    app = create_app(client, market.deployment, clock, depth=0, cache_seconds=0)
+    app = create_app(client, market.deployment, clock, web_settings())
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app), base_url="http://pages"
     ) as browser:
@@ -235,9 +236,7 @@ async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(
     client = BatchingClient(
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
-    app = create_app(
-        client, market.deployment, ManualClock(), depth=0, cache_seconds=0, reporter_urls=["x"]
-    )
+    app = create_app(client, market.deployment, ManualClock(), web_settings(reporters=["x"]))
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app), base_url="http://pages"
     ) as browser:
@@ -249,7 +248,7 @@ async def test_cluster__map_of_gpus__is_drawn_or_says_why_not(
 
 async def test_pages__node_is_down__say_so(market):
     client = BatchingClient(Node().url, chain_id=market.deployment.chain_id)
-    app = create_app(client, market.deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, market.deployment, ManualClock(), web_settings())
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app), base_url="http://pages"
     ) as browser:

@@ -14,6 +14,7 @@ from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.own_node import Node
+from tests.support.pages import web_settings
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario
 from tests.support.web import EXAMPLES, HOSTILE_NAME, Market, open_market, shape_of
 
@@ -39,14 +40,7 @@ async def api(market: Market) -> AsyncIterator[httpx.AsyncClient]:
     """Calls the API, without a socket."""
     node = str(networks.active_provider.http_uri)
     client = BatchingClient(node, chain_id=market.deployment.chain_id)
-    app = create_app(
-        client,
-        market.deployment,
-        ManualClock(),
-        depth=0,
-        cache_seconds=0,
-        cors_origins=[ORIGIN],
-    )
+    app = create_app(client, market.deployment, ManualClock(), web_settings(cors_origins=[ORIGIN]))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://api") as api:
         yield api
@@ -217,7 +211,7 @@ async def test_api__allowed_web_page__may_read_answers(api):
 
 async def test_api__node_is_down__is_a_problem_to_try_again(market):
     client = BatchingClient(Node().url, chain_id=LOCAL_CHAIN_ID)
-    app = create_app(client, market.deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, market.deployment, ManualClock(), web_settings())
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://api") as api:
         answer = await api.get("/v1/clusters/1/events")

@@ -19,6 +19,7 @@ from rackstream.web.app import create_app
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
 from tests.support.clock import ManualClock
 from tests.support.oracle import ReporterGroup, reporter_keys
+from tests.support.pages import web_settings
 from tests.support.raising import DAY, HARD_CAP, PRICE
 from tests.support.scenario import USD, Scenario, travel_to
 from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
@@ -48,7 +49,7 @@ def group(scenario: Scenario, oracle_admin: AccountAPI, keeper: AccountAPI) -> R
 
 async def _serving(deployment) -> AsyncIterator[httpx.AsyncClient]:
     client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
-    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, deployment, ManualClock(), web_settings())
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app), base_url="http://pages"
     ) as server:

@@ -17,6 +17,7 @@ from rackstream.index.chain_index import ChainIndex
 from rackstream.store.database import Database
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
+from tests.support.pages import web_settings
 from tests.support.scenario import SHARE, Scenario
 from tests.support.web import EXAMPLES, Market, open_market, shape_of
 
@@ -41,9 +42,7 @@ async def api(
     node = str(networks.active_provider.http_uri)
     client = BatchingClient(node, chain_id=market.deployment.chain_id)
     index = ChainIndex(migrated, client, lambda: market.deployment, depth=0, poll_seconds=0.02)
-    app = create_app(
-        client, market.deployment, ManualClock(), depth=0, cache_seconds=0, index=index
-    )
+    app = create_app(client, market.deployment, ManualClock(), web_settings(), index=index)
     transport = httpx.ASGITransport(app=app)
     async with index.running(), httpx.AsyncClient(transport=transport, base_url="http://a") as api:
         yield api
@@ -140,7 +139,7 @@ async def test_history__wrong_requests__get_problem_documents(api, holder):
 async def test_history__without_a_database__is_said(market, holder):
     node = str(networks.active_provider.http_uri)
     client = BatchingClient(node, chain_id=market.deployment.chain_id)
-    app = create_app(client, market.deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, market.deployment, ManualClock(), web_settings())
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://api") as api:
         answer = await api.get(f"/v1/portfolio/{holder.address}/payments")

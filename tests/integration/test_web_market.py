@@ -16,6 +16,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
+from tests.support.pages import web_settings
 from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to
 from tests.support.versions import without_market
 from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
@@ -29,7 +30,7 @@ def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
 @asynccontextmanager
 async def _serving(deployment: Deployment) -> AsyncIterator[httpx.AsyncClient]:
     client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
-    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, deployment, ManualClock(), web_settings())
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://pages"
     ) as one:

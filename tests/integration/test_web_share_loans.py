@@ -22,6 +22,7 @@ from rackstream.features.share_loans.reader.positions import ShareLoanReader
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.marketplace import Marketplace, open_marketplace
+from tests.support.pages import web_settings
 from tests.support.scenario import SHARE, USD, Scenario
 from tests.support.share_loans import DAY, loans_of, pass_days, stream_income
 from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
@@ -37,7 +38,7 @@ def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
 @asynccontextmanager
 async def _serving(deployment: Deployment) -> AsyncIterator[httpx.AsyncClient]:
     client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
-    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0)
+    app = create_app(client, deployment, ManualClock(), web_settings())
     transport = httpx.ASGITransport(app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as one:
         yield one

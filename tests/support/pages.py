@@ -14,8 +14,16 @@ from ape import networks
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
 from rackstream.index.chain_index import ChainIndex
+from rackstream.settings import WebSettings
+from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
+
+
+def web_settings(**given) -> WebSettings:
+    """Settings without a cache. The application gets its client, so the node's URL is not used."""
+    defaults = {"chain_id": LOCAL_CHAIN_ID, "rpc_urls": ("unused",), "cache_ms": 0}
+    return WebSettings.model_construct(**defaults | given)
 
 
 @asynccontextmanager
@@ -27,9 +35,7 @@ async def visiting(
     index = database_url and ChainIndex(
         database_url, client, lambda: deployment, depth=0, poll_seconds=0.02
     )
-    app = create_app(
-        client, deployment, ManualClock(0), depth=0, cache_seconds=0, index=index, **settings
-    )
+    app = create_app(client, deployment, ManualClock(0), web_settings(**settings), index=index)
     async with (
         app.router.lifespan_context(app),
         httpx.AsyncClient(transport=httpx.ASGITransport(app=app), base_url="http://pages") as http,

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import secrets
 import sys
-from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -36,11 +35,11 @@ def _serve(settings: AdmissionsSettings) -> int:
     signer, token = settings.signer(settings.chain_id), _token(settings.token_file)
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     with (
-        closing(listen(settings.host, settings.port)) as listening,
+        listen(settings.host, settings.port) as listening,
         database_of(settings.database_url, settings.data_dir, "admissions") as url,
     ):
         service = Admissions(settings, signer, deployment, url, clock_of(settings))
-        return serve(lambda failed: create_app(service, failed, token), listening)
+        return serve(create_app(service, token), listening, service.run)
 
 
 def _token(path: Path) -> str:

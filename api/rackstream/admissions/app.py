@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
 from typing import Annotated, Final, Literal, TypeVar
 
 from fastapi import APIRouter, Depends, FastAPI, Request, Response
@@ -19,7 +18,7 @@ from rackstream.errors import BadApiKey, InvalidInput, NotStarted, Overloaded
 from rackstream.features.shares.contract import InvestorClass
 from rackstream.schemas import Account, BigInteger, Model
 from rackstream.service.metrics import CONTENT_TYPE
-from rackstream.service.web.application import get_livez, make_app, running
+from rackstream.service.web.application import get_livez, make_app
 from rackstream.service.web.openapi import documents, read_body
 from rackstream.service.web.rate_limit import BURST_SECONDS, Allowance, client_ip
 from rackstream.store.investors.applications import Application, Kind, State
@@ -112,12 +111,9 @@ provider = APIRouter(
 operations = APIRouter(tags=["operations"])
 
 
-def create_app(
-    service: Admissions, on_failure: Callable[[BaseException], None], token: str
-) -> FastAPI:
-    """Create the app, which runs `service` until shutdown. `token` authorises the KYC provider."""
+def create_app(service: Admissions, token: str) -> FastAPI:
+    """Create the service's web application. `token` authorises the KYC provider."""
     app = make_app(
-        lifespan=running(service.run, on_failure),
         title="Rackstream admissions",
         summary="Lets a KYC provider decide investors' applications.",
         routers=(public, provider, operations),

@@ -16,7 +16,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-from contextlib import closing
 from typing import Final
 
 from rackstream.chain import deployments
@@ -86,18 +85,13 @@ def _serve(settings: GatewaySettings) -> int:
     fleet = load_fleet(settings.fleet, gateway_domain(settings.chain_id, payments), log_mistake)
     name = f"gateway_{signer.address[2:].lower()}"
     with (
-        closing(listen(settings.host, settings.port)) as socket,
+        listen(settings.host, settings.port) as socket,
         database_of(settings.database_url, settings.data_dir, name) as url,
     ):
         gateway = Gateway(settings, signer, deployment, fleet, url, clock_of(settings))
         _collect_garbage_less()
-        return serve(
-            lambda failed: create_app(
-                gateway, failed, settings.unpaid_per_second, settings.cors_origins
-            ),
-            socket,
-            settings.patience_s,
-        )
+        app = create_app(gateway, settings.unpaid_per_second, settings.cors_origins)
+        return serve(app, socket, gateway.run, patience_seconds=settings.patience_s)
 
 
 def _collect_garbage_less() -> None:

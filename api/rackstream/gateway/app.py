@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from fastapi import FastAPI
@@ -18,7 +18,7 @@ from rackstream.gateway.rejections import rejection
 from rackstream.gateway.routes import PAID_ENDPOINTS, inference, operations, payments
 from rackstream.gateway.x402.facilitator import facilitator_routes
 from rackstream.service.web import anthropic_error
-from rackstream.service.web.application import make_app, running
+from rackstream.service.web.application import make_app
 from rackstream.service.web.direct_routes import post_directly
 from rackstream.service.web.rate_limit import Allowance, RateLimit
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
@@ -61,19 +61,11 @@ _EXPOSED_HEADERS: Final = (
 
 
 def create_app(
-    gateway: Gateway,
-    on_failure: Callable[[BaseException], None],
-    unpaid_per_second: int,
-    cors_origins: Sequence[str] = (),
+    gateway: Gateway, unpaid_per_second: int, cors_origins: Sequence[str] = ()
 ) -> FastAPI:
-    """Create the application, which runs `gateway` for as long as it is up.
-
-    `on_failure` is called if the gateway ends with an error; the process should then exit. Each
-    client IP may have `unpaid_per_second` rejected requests per second; 0 means no limit. Web pages
-    of `cors_origins` can use the gateway.
-    """
+    """Create the web application. Each client IP may have `unpaid_per_second` rejected requests per
+    second; 0 means no limit. Web pages of `cors_origins` can use the gateway."""
     app = make_app(
-        lifespan=running(gateway.run, on_failure),
         title="Rackstream gateway",
         summary="Pay-per-request inference in stablecoin.",
         description=_DESCRIPTION,

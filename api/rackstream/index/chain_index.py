@@ -62,15 +62,13 @@ class ChainIndex:
         *,
         depth: int | None,
         poll_seconds: float,
-        on_failure: Callable[[BaseException], None] = lambda _: None,
     ) -> None:
-        """Set up the index. Blocks are final `depth` blocks below the newest one. `on_failure` is
-        called with an error that retrying cannot fix, such as another deployment's database."""
+        """Set up the index. Blocks are final `depth` blocks below the newest one."""
         self._database = Database(database_url)
         self._client = client
         self._load_deployment = load_deployment
         self._poll_seconds = poll_seconds
-        self._on_failure = on_failure
+        self._fatal_errors: asyncio.Queue[BaseException] = asyncio.Queue()
         self._wake = asyncio.Event()
         self.metrics = IndexMetrics()
         self.metrics.watch_chain(client)
@@ -97,6 +95,10 @@ class ChainIndex:
         finally:
             await cancel(work)
             await self._database.close()
+
+    async def raise_fatal_error(self) -> None:
+        """Wait for an error that retrying cannot fix, such as another deployment's database."""
+        raise await self._fatal_errors.get()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:
         """Return the clusters in which `account` ever held shares, as of `block`.
@@ -135,7 +137,7 @@ class ChainIndex:
 
     def _ended(self, task: asyncio.Future[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
-            self._on_failure(error)
+            self._fatal_errors.put_nowait(error)
 
     async def _run(self) -> None:
         await retry_start(self._start, lambda _: None)

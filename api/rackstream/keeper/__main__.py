@@ -14,7 +14,6 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import AsyncIterator
-from contextlib import closing
 from functools import partial
 
 import httpx
@@ -70,11 +69,11 @@ def _serve(settings: KeeperSettings) -> int:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     name = f"keeper_{signer.address[2:].lower()}"
     with (
-        closing(listen(settings.host, settings.port)) as listening,
+        listen(settings.host, settings.port) as listening,
         database_of(settings.database_url, settings.data_dir, name) as url,
     ):
         keeper = Keeper(settings, signer, deployment, url, clock_of(settings))
-        return serve(lambda failed: create_app(keeper, failed), listening)
+        return serve(create_app(keeper), listening, keeper.run)
 
 
 if __name__ == "__main__":

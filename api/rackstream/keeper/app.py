@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from fastapi import APIRouter, FastAPI, Request, Response
@@ -10,7 +9,7 @@ from fastapi.responses import JSONResponse
 
 from rackstream.keeper.keeper import Keeper
 from rackstream.service.metrics import CONTENT_TYPE
-from rackstream.service.web.application import get_livez, make_app, running
+from rackstream.service.web.application import get_livez, make_app
 from rackstream.service.web.openapi import documents
 
 _DESCRIPTION: Final = """
@@ -21,11 +20,8 @@ measured figures when nobody else does. The endpoints are for whoever runs it.
 operations = APIRouter(tags=["operations"])
 
 
-def create_app(keeper: Keeper, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """Create the web application, which runs `keeper`. `on_failure` is called if the keeper
-    fails."""
+def create_app(keeper: Keeper) -> FastAPI:
     app = make_app(
-        lifespan=running(keeper.run, on_failure),
         title="Rackstream keeper",
         summary="Does on chain what anybody may do and somebody must.",
         description=_DESCRIPTION,

@@ -18,7 +18,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-from contextlib import closing
 from typing import Final
 
 from rackstream.archive.files import Archive, open_archive
@@ -155,8 +154,9 @@ def _relay(reporter: str, address: str) -> int:
         raise ConfigurationError(f"--listen is {address!r}, expected HOST:PORT")
     if not reporter.startswith(("http://", "https://")):
         raise ConfigurationError("--to is not an http or https URL")
-    with closing(listen(host.strip("[]"), int(port))) as listening:
-        return serve(lambda failed: create_relay_app(Relay(reporter), failed), listening)
+    with listen(host.strip("[]"), int(port)) as listening:
+        relay = Relay(reporter)
+        return serve(create_relay_app(relay), listening, relay.run)
 
 
 def _work(settings: OracleSettings) -> int:
@@ -164,8 +164,8 @@ def _work(settings: OracleSettings) -> int:
         raise ConfigurationError("a worker needs the reporter's RACKSTREAM_ORACLE_DATABASE_URL")
     request_log.configure(settings.log_level)
     worker = IngestWorker(settings, _deployment(settings), settings.database_url)
-    with closing(listen(settings.host, settings.port)) as listening:
-        return serve(lambda failed: create_worker_app(worker, failed), listening)
+    with listen(settings.host, settings.port) as listening:
+        return serve(create_worker_app(worker), listening, worker.run)
 
 
 def _serve(settings: OracleSettings) -> int:
@@ -176,11 +176,11 @@ def _serve(settings: OracleSettings) -> int:
     archive = _archive(settings)
     name = f"reporter_{signer.address[2:].lower()}"
     with (
-        closing(listen(settings.host, settings.port)) as listening,
+        listen(settings.host, settings.port) as listening,
         database_of(settings.database_url, settings.data_dir, name) as url,
     ):
         reporter = Reporter(settings, signer, transmitter, deployment, schedule, archive, url)
-        return serve(lambda failed: create_app(reporter, failed), listening)
+        return serve(create_app(reporter), listening, reporter.run)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from fastapi import FastAPI
@@ -16,7 +16,7 @@ from rackstream.oracle.http.routes import agents, clusters, operations
 from rackstream.oracle.http.sample_routes import BATCH_DEFINITIONS, samples
 from rackstream.oracle.http.shard_routes import shards
 from rackstream.oracle.reporter import Reporter
-from rackstream.service.web.application import make_app, running
+from rackstream.service.web.application import make_app
 
 _DESCRIPTION: Final = """
 One of the independent reporters that measure Rackstream's GPU clusters.
@@ -41,13 +41,8 @@ _TAGS: Final[list[Mapping[str, str]]] = [
 ]
 
 
-def create_app(reporter: Reporter, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """Create the app, which runs `reporter` until shutdown.
-
-    `on_failure` is called if the reporter stops with an error: the process should then exit.
-    """
+def create_app(reporter: Reporter) -> FastAPI:
     app = make_app(
-        lifespan=running(reporter.run, on_failure),
         title="Rackstream reporter",
         summary="Accepts signed GPU samples; serves agreed figures and their proofs.",
         description=_DESCRIPTION,

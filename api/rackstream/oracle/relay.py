@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Final, NamedTuple
@@ -21,7 +21,7 @@ from fastapi import APIRouter, FastAPI, Request, Response
 from rackstream.domain.attestation.proofs import MAX_PROOF_BYTES
 from rackstream.errors import Overloaded, UpstreamUnavailable, reason_of
 from rackstream.redaction import host_of
-from rackstream.service.web.application import get_livez, make_app, running
+from rackstream.service.web.application import get_livez, make_app
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.problems import MEDIA_TYPE, problem_members
 from rackstream.types import MAX_BATCH_BYTES, MAX_BULK_BATCHES, MAX_BULK_BYTES
@@ -131,8 +131,7 @@ class Relay:
         return UpstreamUnavailable(f"the reporter at {host_of(self._reporter)} failed: {reason}")
 
 
-def create_relay_app(relay: Relay, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """Create the relay's web application, which runs `relay` until shutdown."""
+def create_relay_app(relay: Relay) -> FastAPI:
     routes = APIRouter(include_in_schema=False)
 
     @routes.post("/v1/samples")
@@ -155,7 +154,6 @@ def create_relay_app(relay: Relay, on_failure: Callable[[BaseException], None]) 
         return await relay.forward("GET", f"{request.url.path}?{request.url.query}")
 
     return make_app(
-        lifespan=running(relay.run, on_failure),
         title="Rackstream relay",
         summary="Passes the batches of a cluster's agents to one reporter.",
         routers=(routes,),

@@ -7,8 +7,6 @@ migrates the database.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from fastapi import APIRouter, FastAPI, Response
 
 from rackstream.chain.client import ChainClient
@@ -25,7 +23,7 @@ from rackstream.oracle.samples.ingest import Ingest
 from rackstream.oracle.samples.manifests import Manifests
 from rackstream.oracle.samples.workers import Workers
 from rackstream.service.lifecycle import retry_start, supervise
-from rackstream.service.web.application import get_livez, make_app, running
+from rackstream.service.web.application import get_livez, make_app
 from rackstream.settings import OracleSettings
 from rackstream.store.database import HEAD, Database
 from rackstream.store.errors import DatabaseOfAnother
@@ -91,14 +89,12 @@ class IngestWorker:
         self._is_started = True
 
 
-def create_worker_app(worker: IngestWorker, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """Create the worker's web application, which runs `worker` until shutdown."""
+def create_worker_app(worker: IngestWorker) -> FastAPI:
     operations = APIRouter(include_in_schema=False)
     operations.get("/livez")(get_livez)
     operations.get("/readyz")(worker.require_ready)
     operations.get("/metrics")(get_prometheus)
     app = make_app(
-        lifespan=running(worker.run, on_failure),
         title="Rackstream reporter's worker",
         summary="Accepts signed GPU samples for a reporter.",
         routers=(samples, operations),

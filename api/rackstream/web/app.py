@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Callable, Sequence
+import re
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
 from hashlib import sha256
 from http import HTTPStatus
@@ -59,6 +60,7 @@ from rackstream.kit.web.site import Site
 from rackstream.service.paymaster import Paymaster
 from rackstream.service.web.application import add_routes
 from rackstream.service.web.request_log import RequestLog
+from rackstream.settings import WebSettings
 from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web import (
     cluster_pages,
@@ -119,27 +121,15 @@ def create_app(
     client: ChainClient,
     deployment: Deployment,
     clock: Clock,
+    settings: WebSettings,
     *,
-    depth: int | None,
-    cache_seconds: float,
-    max_streams: int = 200,
     stopping: asyncio.Event | None = None,
-    cors_origins: Sequence[str] = (),
-    rate_files: Sequence[Path] = (),
     index: ChainIndex | None = None,
-    reporter_urls: Sequence[str] = (),
-    documents_dir: Path | None = None,
-    gateway_url: str | None = None,
-    kyc_url: str | None = None,
-    wallet_rpc_url: str | None = None,
-    admissions_url: str | None = None,
     paymaster: Paymaster | None = None,
-    platform_url: str | None = None,
     record: Callable[[], Deployment] | None = None,
 ) -> FastAPI:
     """Create the web application. It keeps `index` up to date, and closes `client` at shutdown.
 
-    `WebSettings` explains most arguments, and `ChainReader` explains `depth` and `cache_seconds`.
     Open event streams end when `stopping` is set. `record` rereads the deployment record, which
     `platform_file.py` serves.
     """
@@ -159,14 +149,16 @@ def create_app(
             await paymaster.close()
 
     platform = Platform(client, deployment)
-    directory = Directory(client, platform.oracle.address, platform_url)
-    if follows := bool(platform_url and not reporter_urls):
-        reporter_urls = directory.reporter_urls
+    directory = Directory(client, platform.oracle.address, settings.platform_url)
+    follows = bool(settings.platform_url and not settings.reporters)
+    reporter_urls = directory.reporter_urls if follows else settings.reporters
+    cache_seconds, wallet_rpc_url = settings.cache_ms / 1_000, _wallet_rpc_url(settings)
     held = None if index is None else index.held_clusters
-    reader = ChainReader(platform, depth=depth, cache_seconds=cache_seconds, held=held)
+    reader = ChainReader(platform, depth=settings.depth, cache_seconds=cache_seconds, held=held)
     stopping = stopping or asyncio.Event()
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts, notices = portfolios.accounts, portfolios.accounts.notices
+    gateway_url, admissions_url = settings.gateway_url, settings.admissions_url
     gateway = None if gateway_url is None else GatewayReader(gateway_url)
     admissions = None if admissions_url is None else ready.AdmissionsClient(admissions_url)
     site = Site(
@@ -174,7 +166,7 @@ def create_app(
         clock,
         readers=[
             reader,
-            EventStreams(reader, stopping, limit=max_streams, poll_seconds=cache_seconds),
+            EventStreams(reader, stopping, limit=settings.max_streams, poll_seconds=cache_seconds),
             StatementService(platform),
             DueCallReader(platform),
             ReceiptReader(platform),
@@ -182,13 +174,13 @@ def create_app(
             trial_account.TrialAccount(),
             *(part for part in (gateway, admissions, paymaster) if part is not None),
             platform_file.PlatformFile(record or (lambda: deployment), directory),
-            DocumentFolder(documents_dir),
+            DocumentFolder(settings.documents_dir),
             Overviews(cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
             *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
             *(notices.payers, OutlookReader(notices, accounts.trades, accounts.leases)),
             NoticePolls(reader, accounts, portfolios.notices),
-            RateFiles(rate_files),
+            RateFiles(settings.rates),
             *(() if index is None else (index, index.queries)),
             *(
                 [NodeStateReader(reporter_urls), GpuMapReader(reporter_urls)]
@@ -202,15 +194,15 @@ def create_app(
         constants={
             **_constants(deployment),
             "gateway_url": gateway and gateway.url,
-            "has_rates": bool(rate_files),
-            "kyc_url": kyc_url,
+            "has_rates": bool(settings.rates),
+            "kyc_url": settings.kyc_url,
             "has_admissions": admissions is not None,
             "chain_parameters": wallet_rpc_url
             and json.dumps(wallet_parameters(deployment.chain_id, wallet_rpc_url)),
         },
     )
     app = FastAPI(openapi_url=None, redirect_slashes=False, lifespan=lifespan)
-    api = create_api(ROUTES, cors_origins)
+    api = create_api(ROUTES, settings.cors_origins)
     app.state.site = api.state.site = site
     for routes in ROUTES:
         add_routes(app, routes.pages)
@@ -228,6 +220,15 @@ def create_app(
     app.add_middleware(GZipMiddleware, compresslevel=5)
     app.add_middleware(ApiPaths, api=api)
     return app
+
+
+def _wallet_rpc_url(settings: WebSettings) -> str | None:
+    """Return the node's URL for browser wallets. Without a public one, the server's own is used
+    only if it is local, because a remote URL can hold secrets."""
+    url = settings.rpc_urls[0]
+    is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
+    is_shown = is_local and settings.chain_id == LOCAL_CHAIN_ID
+    return settings.wallet_rpc_url or (url if is_shown else None)
 
 
 def _constants(deployment: Deployment) -> dict[str, object]:

@@ -14,6 +14,7 @@ from fastapi import FastAPI
 from rackstream.chain import deployments
 from rackstream.index.chain_index import ChainIndex
 from rackstream.service.web.server import listen, serve
+from rackstream.settings import WebSettings
 from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web.app import create_app
 from tests.bench.web.busy_market import CopyingClient
@@ -31,13 +32,14 @@ def create(node: str, database: str, folder: str, cache_seconds: str = "0") -> F
     deployment = deployments.load(Path(folder), LOCAL_CHAIN_ID)
     client = CopyingClient(node, chain_id=LOCAL_CHAIN_ID)
     index = FilledIndex(database, client, lambda: deployment, depth=0, poll_seconds=0)
-    # With a clock in the past, a page's time is that of its block.
-    return create_app(
-        client, deployment, ManualClock(0), depth=0, cache_seconds=float(cache_seconds), index=index
+    settings = WebSettings(
+        chain_id=LOCAL_CHAIN_ID, rpc_urls=node, cache_ms=int(float(cache_seconds) * 1_000)
     )
+    # With a clock in the past, a page's time is that of its block.
+    return create_app(client, deployment, ManualClock(0), settings, index=index)
 
 
 if __name__ == "__main__":
     # As the command `rackstream` does.
     gc.set_threshold(20_000)
-    serve(lambda _: create(*sys.argv[2:]), listen("127.0.0.1", int(sys.argv[1])))
+    serve(create(*sys.argv[2:]), listen("127.0.0.1", int(sys.argv[1])))

@@ -99,7 +99,7 @@ async def open_desk(place, postgres, kyc_provider):
         )
         stack.push_async_callback(service.close)
         await service.start()
-        transport = httpx.ASGITransport(create_app(service, print, TOKEN))
+        transport = httpx.ASGITransport(create_app(service, TOKEN))
         headers = {"Authorization": f"Bearer {TOKEN}"}
         http = httpx.AsyncClient(transport=transport, base_url="http://service", headers=headers)
         return Desk(service, await stack.enter_async_context(http), clock)

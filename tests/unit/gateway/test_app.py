@@ -53,9 +53,6 @@ class GatewayDouble:
         self.asked += 1
         raise self.error
 
-    async def run(self) -> None:
-        """Never called, because the tests do not start the application."""
-
     def require_started(self) -> None:
         """It has."""
 
@@ -69,7 +66,7 @@ def gateway() -> GatewayDouble:
 
 
 def application(gateway: GatewayDouble, **settings: Any) -> FastAPI:
-    return create_app(gateway, lambda _: None, **{"unpaid_per_second": 0} | settings)  # type: ignore[arg-type]
+    return create_app(gateway, **{"unpaid_per_second": 0} | settings)  # type: ignore[arg-type]
 
 
 def http(app: FastAPI) -> httpx2.AsyncClient:

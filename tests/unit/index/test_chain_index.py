@@ -17,6 +17,7 @@ from rackstream.index.chain_index import ChainIndex
 from rackstream.store.database_lock import DatabaseLock
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
+from tests.support.pages import web_settings
 from tests.unit.index.conftest import address
 
 
@@ -24,7 +25,7 @@ async def test_pages__database_has_no_tables_yet__say_that_history_is_missing(
     client, deployment, url, holder
 ):
     index = ChainIndex(url, client, lambda: deployment, depth=0, poll_seconds=0.1)
-    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0, index=index)
+    app = create_app(client, deployment, ManualClock(), web_settings(), index=index)
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:
         ready = await browser.get("/readyz")

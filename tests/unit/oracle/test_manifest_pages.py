@@ -62,7 +62,7 @@ class Reporter:
     def __init__(self, database):
         self.store, self.requests = GpuSetStore(database), []
         self.restart()
-        transport = httpx.ASGITransport(create_app(self, print))
+        transport = httpx.ASGITransport(create_app(self))
         self.http = httpx.AsyncClient(transport=transport, base_url=URL)
         self.http.event_hooks["request"] = [self._note]
 
@@ -71,9 +71,6 @@ class Reporter:
 
     def require_started(self):
         """It has."""
-
-    async def run(self):
-        """It has no loops."""
 
     async def _note(self, request):
         self.requests.append(request.url.path.rpartition("/")[2])

@@ -14,7 +14,7 @@ def test_relay__attested_cluster__passes_challenges_and_proofs_on():
 
     async def ask():
         relay = Relay("http://reporter", httpx.AsyncClient(transport=httpx.MockTransport(reporter)))
-        transport = httpx.ASGITransport(create_relay_app(relay, print))
+        transport = httpx.ASGITransport(create_relay_app(relay))
         async with httpx.AsyncClient(transport=transport, base_url="http://relay") as agent:
             return [
                 await agent.get("/v1/challenges/7?clusterId=1"),

@@ -18,6 +18,7 @@ from rackstream.service.paymaster import Paymaster
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.marketplace import open_marketplace
+from tests.support.pages import web_settings
 
 ENTRY_POINT = "0x4337084D9E255Ff0702461CF8895CE9E3b5Ff108"
 OLD_ENTRY_POINT = "0x5FF137D4b0FDCD49DcA30c7CF57E578a026d2789"
@@ -64,7 +65,7 @@ def visit(place, postgres, upstream, clock):
         paymaster = Paymaster(
             Platform(client, deployment), clock, upstream.url, {"policy": 1}, **budgets
         )
-        app = create_app(client, deployment, clock, depth=0, cache_seconds=0, paymaster=paymaster)
+        app = create_app(client, deployment, clock, web_settings(), paymaster=paymaster)
         transport = httpx.ASGITransport(app)
         async with (
             app.router.lifespan_context(app),

@@ -16,6 +16,7 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.oracle import let_name_reporters
+from tests.support.pages import web_settings
 from tests.support.web import deployment_of
 
 MEMBER, STRANGER = Signer(b"\1" * 32), Signer(b"\2" * 32)
@@ -97,7 +98,7 @@ async def test_post__only_a_party_with_that_job__is_published(client, system, si
         signed("https://user:secret@new.example", 3),
     ]
     deployment = deployment_of(system)
-    app = create_app(client, deployment, ManualClock(0), depth=0, cache_seconds=0)
+    app = create_app(client, deployment, ManualClock(0), web_settings())
 
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://a") as http:
         posts = [*good, signed(OLD, 1), *refused]

@@ -13,6 +13,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.web.app import create_app
 from rackstream.web.trial_account import TEST_DOLLARS_USD6, router
 from tests.support.clock import ManualClock
+from tests.support.pages import web_settings
 
 OWN = "http://127.0.0.1:8500"
 PATHS = [route.path for route in router.routes]
@@ -21,7 +22,7 @@ PATHS = [route.path for route in router.routes]
 @asynccontextmanager
 async def visit(deployment, base_url=OWN):
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
-    app = create_app(client, deployment, ManualClock(0), depth=0, cache_seconds=0)
+    app = create_app(client, deployment, ManualClock(0), web_settings())
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app=app), base_url=base_url) as http:
         yield http
     await client.close()

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
@@ -12,37 +10,9 @@ from fastapi import APIRouter, FastAPI
 from fastapi.responses import RedirectResponse
 from fastapi_offline import FastAPIOffline
 
-from rackstream.concurrency import cancel
 from rackstream.service.web import problems
 from rackstream.service.web.openapi import ProblemModel
 from rackstream.service.web.request_log import RequestLog
-
-Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]
-
-
-def running(
-    run: Callable[[], Awaitable[None]], on_failure: Callable[[BaseException], None]
-) -> Lifespan:
-    """Create a FastAPI lifespan that runs `run` in the background until shutdown.
-
-    `on_failure` is called if `run` ends with an error; the process should then exit.
-    """
-
-    @asynccontextmanager
-    async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-        work = asyncio.ensure_future(run())
-
-        def ended(task: asyncio.Future[None]) -> None:
-            if not task.cancelled() and (error := task.exception()) is not None:
-                on_failure(error)
-
-        work.add_done_callback(ended)
-        try:
-            yield
-        finally:
-            await cancel(work)
-
-    return lifespan
 
 
 def make_app(
@@ -54,7 +24,6 @@ def make_app(
     tags: Sequence[Mapping[str, str]] = (),
     definitions: Mapping[str, Any] | None = None,
     for_openai_clients: bool = False,
-    lifespan: Lifespan | None = None,
 ) -> FastAPI:
     """Create an application. Its `/docs` is a Swagger UI that loads nothing from other hosts.
 
@@ -68,7 +37,6 @@ def make_app(
         description=description,
         openapi_tags=[dict(tag) for tag in tags],
         license_info={"name": "MIT", "identifier": "MIT"},
-        lifespan=lifespan,
         static_url="/docs/static",
         swagger_ui_parameters={"tryItOutEnabled": True, "validatorUrl": None},
         redoc_url=None,

@@ -25,6 +25,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, PortTaken, RackstreamError
 
 _log = structlog.get_logger(__name__)
@@ -224,10 +225,6 @@ def listen(host: str, port: int) -> socket.socket:
     return listener
 
 
-OnFailure = Callable[[BaseException], None]
-"""Called with the error if the application's background work fails."""
-
-
 class _Server(uvicorn.Server):
     """A Uvicorn server that calls `on_stop` at shutdown, before it waits for open responses."""
 
@@ -241,26 +238,30 @@ class _Server(uvicorn.Server):
 
 
 def serve(
-    create_app: Callable[[OnFailure], ASGIApp],
+    app: ASGIApp,
     listener: socket.socket,
+    work: Callable[[], Awaitable[None]] | None = None,
+    *,
     patience_seconds: float = PATIENCE_SECONDS,
     on_stop: Callable[[], None] = lambda: None,
 ) -> int:
     """Serve until SIGTERM or SIGINT. Returns the exit status: 0, or 1 after a failure.
 
-    Clients that need more than `patience_seconds` to send a request or to read are disconnected.
-    `on_stop` should end endless streams. Re-raises a ConfigurationError that caused the failure.
+    `work` runs in the background until the last response is sent. If it fails, the server stops,
+    and a ConfigurationError is raised again. Clients that need more than `patience_seconds` to send
+    a request or to read are disconnected. `on_stop` should end endless streams.
     """
     failures: list[BaseException] = []
 
     async def run() -> None:
-        def failed(error: BaseException) -> None:
-            failures.append(error)
-            server.should_exit = True
+        def ended(task: asyncio.Future[None]) -> None:
+            if not task.cancelled() and (error := task.exception()) is not None:
+                failures.append(error)
+                server.should_exit = True
 
         server = _Server(
             uvicorn.Config(
-                create_app(failed),
+                app,
                 http=timed_protocol(patience_seconds),
                 log_config=None,
                 access_log=False,
@@ -272,7 +273,12 @@ def serve(
         )
         host, port = listener.getsockname()[:2]
         _log.info("listening", host=host, port=port)
-        await server.serve(sockets=[listener])
+        background = asyncio.ensure_future(work() if work else asyncio.Future())
+        background.add_done_callback(ended)
+        try:
+            await server.serve(sockets=[listener])
+        finally:
+            await cancel(background)
 
     # Uvicorn raises the signal again after it has stopped, which would skip the remaining cleanup.
     for number in (signal.SIGINT, signal.SIGTERM):

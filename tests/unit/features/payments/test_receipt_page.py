@@ -18,6 +18,7 @@ from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.formatting import fine_dollars
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
+from tests.support.pages import web_settings
 from tests.support.receipts import follow
 from tests.support.record import Record
 from tests.support.revenue import Books
@@ -33,9 +34,7 @@ GATEWAY = "http://127.0.0.1:8201"
 async def browser(record: Record) -> AsyncIterator[httpx.AsyncClient]:
     client = ChainClient(str(networks.active_provider.http_uri), chain_id=record.chain_id)
     clock = ManualClock(int(chain.blocks.head.timestamp) * 1_000)
-    app = create_app(
-        client, record.deployment, clock, depth=0, cache_seconds=0, gateway_url=GATEWAY
-    )
+    app = create_app(client, record.deployment, clock, web_settings(gateway_url=GATEWAY))
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:
         yield browser

@@ -14,6 +14,7 @@ from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS, open_marketplace
+from tests.support.pages import web_settings
 from tests.support.scenario import SHARE, USD, text32
 from tests.support.web import EXAMPLES, shape_of
 
@@ -99,9 +100,7 @@ def test_buy__limits_reached__leaves_the_rest_and_says_why(place, terminal):
 async def test_purchase_page__plan_signed_step_by_step__buys_it_once(place, rates):
     deployment, ben = place.record.deployment, place.ben
     client = BatchingClient(str(chain.provider.http_uri), chain_id=deployment.chain_id)
-    app = create_app(
-        client, deployment, ManualClock(), depth=0, cache_seconds=0, rate_files=[rates]
-    )
+    app = create_app(client, deployment, ManualClock(), web_settings(rates=[rates]))
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app), base_url="http://pages"
     ) as web:
