@@ -1,6 +1,6 @@
 """Reads a text file that lists GPUs.
 
-An unrecognised line is an error: it could be a tool's error message in place of a GPU.
+Unknown lines are rejected, because the tool that wrote the file may have printed an error in it.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
     proposals/<root>.json                                 as GET /v1/peer/proposals/{root}
     gpus/<root>.json                                      as GET /v1/clusters/{id}/gpus?root={root}
 
-An archive can be pickled, so that other processes read it themselves.
+An `Archive` object can be pickled, so that other processes can read the files directly.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Encodes contract calls, and decodes results, events and errors.
 
-The ABIs are those of the newest contract release (`rackstream.chain.contract_releases`), so
-services need no compiler. A revert can contain the error of any contract involved in the call.
-Errors are therefore looked up in all ABIs together; equal selectors mean equal signatures.
+The ABIs are loaded from the newest release in `rackstream.chain.contract_releases`, so services
+need no compiler. A call can revert with the error of any contract that it reaches, so errors are
+looked up in all ABIs. This is safe, because errors with the same selector have the same signature.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import ContractReverted, UndecodableAnswer
 
 STABLECOIN = "Stablecoin"
-"""The name of the stablecoin's ABI, which is the subset of TestUsd's ABI that services use."""
+"""The name of the stablecoin's ABI. It has only those entries of TestUsd that services use."""
 
 STABLECOIN_ENTRIES = frozenset(
     {
@@ -134,7 +134,7 @@ def _words_of(kinds: tuple[str, ...]) -> tuple[str, ...] | None:
 
 
 def type_of(parameter: AbiEntry) -> str:
-    """The canonical ABI type of a parameter: underlying types, and tuples for structs."""
+    """Return a parameter's type as written in a signature. A struct becomes a tuple of types."""
     kind: str = parameter["type"]
     if not kind.startswith("tuple"):
         return kind
@@ -211,7 +211,7 @@ _Record = TypeVar("_Record")
 
 def record_of(kind: type[_Record], struct: Any, /, **others: object) -> _Record:
     """Build a dataclass from a decoded struct or event. Fields are matched by name: `priceUsd6`
-    fills `price_usd6`. `others` adds or replaces fields."""
+    fills `price_usd6`. Keyword arguments supply missing fields, or override decoded ones."""
     values = struct if isinstance(struct, Mapping) else struct._asdict()
     by_name = {name.lower(): value for name, value in values.items()}
     found = {
@@ -226,7 +226,7 @@ def record_of(kind: type[_Record], struct: Any, /, **others: object) -> _Record:
 class Function:
     """A contract function: `encode` creates calldata, `decode` decodes the result.
 
-    Structs and results of several values are tuples that also have their fields as attributes.
+    A struct is decoded as a named tuple. So is a result that consists of several values.
     """
 
     signature: str
@@ -266,7 +266,7 @@ class Function:
 
     @cached_property
     def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
-        """A cached decoder for results with strings or arrays: they decode slowly and repeat."""
+        """A decoder with a cache. Results with strings or arrays decode slowly, and often recur."""
         return lru_cache(_ANSWERS_KEPT)(
             lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
         )

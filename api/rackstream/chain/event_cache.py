@@ -1,7 +1,7 @@
 """Keeps a deployment's old events on disk, so that a machine reads each block from a node once.
 
-Some providers allow only 500 blocks per request. So when a reader needs blocks that the cache
-lacks, one request fetches the events of all known contracts. Later readers find them on disk.
+Scanning is slow, because some providers allow only 500 blocks per request. To avoid a second scan,
+each request fetches the events of all known contracts, and not only those that the caller wants.
 
 All commands and services of a user share one SQLite file. It holds only public data, and can be
 deleted at any time. If it cannot be used, events come from the node.
@@ -37,8 +37,8 @@ _PAGE_BLOCKS: Final = 50_000
 """The most blocks whose events are loaded into memory at once."""
 
 _SEARCH_BLOCKS: Final = 20_000
-"""For a range of at least this many blocks, bisecting for a contract's creation block is cheaper
-than reading the range."""
+"""The number of blocks from which it pays to find a contract's creation block by binary search. A
+shorter range is cheaper to scan in full."""
 
 _QUIET_REQUESTS: Final = 20
 _PROGRESS_SECONDS: Final = 5.0
@@ -70,8 +70,8 @@ def copy(source: Path, target: Path) -> None:
 
 
 class EventCache:
-    """Caches a deployment's old events in SQLite. The stablecoin's events are too many to cache.
-    `say` receives progress messages."""
+    """Caches a deployment's old events in SQLite. The stablecoin's events are left out, because
+    there are too many. The callback `say` receives progress messages."""
 
     def __init__(
         self, client: ChainClient, deployment: Deployment, say: Callable[[str], None]
@@ -107,9 +107,9 @@ class EventCache:
     async def read(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Read events from the start of the range, or from its end if `is_newest_first`. Returns
-        the events and the number of blocks covered. Raises the errors of
-        `ChainClient.read_logs`."""
+        """Read the events of the first blocks of the range, or of its last blocks if
+        `is_newest_first`. Returns the events and the number of blocks read, which may be less than
+        the whole range. Raises the errors of `ChainClient.read_logs`."""
         client, newest = self._client, await self._newest()
         is_cached = (
             self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
@@ -148,7 +148,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """Return the newest block that is safe to cache: old enough that no reader re-reads it."""
+        """Return the newest block that may be cached. Later blocks could still be reorganised."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
@@ -198,8 +198,8 @@ class EventCache:
     async def _skip_until_creation(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> None:
-        """Skip the blocks before a contract was created, so that a new cluster does not cause
-        another scan of the whole history. This needs a node that keeps old state."""
+        """Mark the blocks before each new contract's creation as cached, so that a new cluster does
+        not cause a scan of the whole history. This works only if the node keeps old state."""
         client, database = self._client, self._database
         seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
         new = set(addresses) - seen

@@ -1,4 +1,4 @@
-"""`rackstream cluster`, with the verbs that later features add to it."""
+"""Assembles `rackstream cluster` from the subcommands of several features."""
 
 from __future__ import annotations
 

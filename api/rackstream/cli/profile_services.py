@@ -19,8 +19,8 @@ from rackstream.kit.cli.connection import choose_connection, record_folder
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
     """Set a service's environment variables from a profile.
 
-    Without `--profile`, the current profile is used, unless the environment already names a chain.
-    Returns the remaining arguments, and the keywords for the service's `main`.
+    The default is the current profile, but only if no environment variable names a chain. Returns
+    the command-line arguments and the keyword arguments to pass to the service's `main`.
     """
     parser = ArgumentParser(prog=f"rackstream {service}", add_help=False, allow_abbrev=False)
     parser.add_argument("--profile")

@@ -1,4 +1,4 @@
-"""`rackstream platform status`, which needs the readers of several features."""
+"""`rackstream platform status`. It is defined here because it reads from several features."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 async def status(run: Run) -> None:
     """Verify the deployment record, and show roles, reporters and clusters.
 
-    Exit status 1 if the record differs from the chain or the sources.
+    Exits with status 1 if the record does not match the chain or the contracts' source code.
     """
     from rackstream.chain.deployments import path_of
     from rackstream.cli.status_report import read_status, render

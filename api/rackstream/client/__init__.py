@@ -2,8 +2,8 @@
 
     from rackstream.client import Client
 
-`__all__` lists what programs may rely on. A name is imported when it is first used, so that a
-program loads only what it needs: the wallet, for example, needs a client of the chain.
+Programs may rely on the names in `__all__`. Each name is imported on first use. For example, a
+program that never uses the wallet does not load the wallet's chain client.
 """
 
 from __future__ import annotations

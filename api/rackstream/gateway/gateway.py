@@ -286,7 +286,7 @@ class Gateway:
             await self._runtime.close()
 
     def _leading_loops(self) -> dict[str, Loop]:
-        """Return the loops that only the leader process runs, and the loop that elects it."""
+        """Return the loops that only the leader process runs, plus the leader election's loop."""
         loops: dict[str, Loop] = {
             "collect": self._collector.run,
             "settle": lambda: self._batch_settler.run(self._settings.poll_seconds),
@@ -331,7 +331,7 @@ class Gateway:
         )
 
     async def receipt_proof(self, stored: StoredReceipt) -> ReceiptProof | None:
-        """The receipt's proof; None until its root is on chain. Raises StoreUnavailable."""
+        """Return a receipt's Merkle proof; None until it is on chain. Raises StoreUnavailable."""
         if stored.collection_id is not None:
             found = await self.collections.of(stored.collection_id)
             assert found is not None
@@ -368,9 +368,9 @@ class Gateway:
         )
 
     async def trace(self, proven: ProvenReceipt) -> PaymentTrace:
-        """Trace where a request's dollars are now. Raises the errors of `PaymentTracer.trace`, and
-        Busy while another trace runs, since each takes many calls to the node.
-        """
+        """Find out who now holds the money paid for a request. Only one trace runs at a time,
+        because a trace makes many calls to the node. Raises Busy, or the errors of
+        `PaymentTracer.trace`."""
         if self._trace_lock.locked():
             raise Busy("another trace is running; try again later")
         async with self._trace_lock:
@@ -421,7 +421,7 @@ class Gateway:
         _log.info("started", chain=self._deployment.chain_id)
 
     async def _recover(self, partitions: set[int]) -> None:
-        """Finish the work that the previous owner of these partitions left unfinished."""
+        """Finish the open work in these partitions, which another process served before."""
         await JournalStore(self._database, partitions).close_open()
         if LEAD in partitions:
             await self._reservations.recover()

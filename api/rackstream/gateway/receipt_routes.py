@@ -109,9 +109,9 @@ async def get_batch(
         ),
     ],
 ) -> Response:
-    """Returns the hashes (leaves) of a batch's receipts, in ascending order. Each is an EIP-712
-    struct hash, so it reveals nothing about its receipt. The leaves form an OpenZeppelin Merkle
-    tree with the batch's root. A final batch never changes."""
+    """Returns the hashes of a batch's receipts, in ascending order. These EIP-712 struct hashes
+    reveal nothing about the receipts. Use them as the leaves of an OpenZeppelin Merkle tree to
+    recompute the batch's root. A final batch never changes."""
     mark_unpaid(request)
     gateway = gateway_of(request)
     if _ROOT.match(batch_id):
@@ -163,9 +163,9 @@ async def get_receipts(
     since: Annotated[int, Query(ge=0, description="Only receipts from this Unix time on.")] = 0,
 ) -> dict[str, Any]:
     """Lists your receipts, newest first. Authenticate with an API key (`Authorization: Bearer
-    rk_…`) or a signed token (`rr_…`). A session key sees the receipts that it paid for; a token
-    signed by the payer sees all. `batch` is the id of the batch that contains the receipt. Pass
-    `next` as `before` to get the next page; it is null on the last page."""
+    rk_…`) or a signed token (`rr_…`). A session key lists only the receipts that it paid for. A
+    token signed by the payer lists all the payer's receipts. `batch` is the id of a receipt's
+    batch. To get the next page, pass `next` as `before`. On the last page, `next` is null."""
     gateway = gateway_of(request)
     # Rate-limited, because checking a contract account's signature takes a call to the node.
     mark_unpaid(request)
@@ -216,8 +216,8 @@ async def get_usage(
 )
 async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:
     """Returns a signed receipt. Once the charge is collected, a Merkle proof links the receipt's
-    EIP-712 struct hash (`leaf`) to the root on chain. If somebody else settled an x402 payment,
-    there is a `refund` instead: the unused amount and the transaction that returned it."""
+    EIP-712 struct hash (`leaf`) to the root on chain. An x402 payment that a third party settled
+    has no proof. Its `refund` gives the unused amount and the transaction that returned it."""
     gateway = gateway_of(request)
     stored = await gateway.journal_store.receipt(parse_receipt_id(receipt_id))
     if stored is None:
@@ -234,11 +234,10 @@ async def get_receipt(request: Request, receipt_id: _ReceiptId) -> dict[str, Any
 )
 async def get_trace(request: Request, receipt_id: _ReceiptId) -> dict[str, Any]:
     """Traces a request's payment on chain, and shows who holds each part of it now. The parts are
-    exact fractions that add up to the amount paid. For x402, that amount includes the unused part
-    that was returned to the payer.
+    exact fractions that add up to the amount paid. For x402, one part is the payer's refund.
 
-    `rackstream payment trace` does the same without trusting this gateway. One trace runs at a
-    time.
+    The gateway runs one trace at a time. To trace a payment without trusting this gateway, use
+    `rackstream payment trace`.
     """
     mark_unpaid(request)
     gateway = gateway_of(request)

@@ -71,7 +71,8 @@ def gateway_of(request: Request) -> Gateway:
 
 @inference.post(Endpoint.CHAT, summary="Create a chat completion", **_paid(Endpoint.CHAT))
 async def post_chat(request: Request) -> Response:
-    """Implements OpenAI's chat completions, with streaming. Unpaid requests get 402 with offers."""
+    """Implements OpenAI's chat completions, with streaming. An unpaid request gets status 402, with
+    the ways to pay."""
     return await answer(request, gateway_of(request), Endpoint.CHAT)
 
 
@@ -145,11 +146,12 @@ PAID_ENDPOINTS: Final[Endpoints] = {
     "/v1/models", summary="List models, clusters and current prices", responses=problems(401, 503)
 )
 async def get_models(request: Request) -> dict[str, Any]:
-    """Prices are integers in 10⁻⁶ dollars per million tokens. Each cluster lists its current price
-    and the operator's signed quote, whose floor and ceiling bound the price as the load changes.
-    `kind` is chat or embedding, and `contextLength` the shortest context of the model's servers;
-    both are null while no server reports them.
-    For a model with a statement, `reportedWeights` is the digest that the cluster's server reports.
+    """Lists each cluster's current price, in 10⁻⁶ dollars per million tokens. The price moves with
+    the load, between the floor and the ceiling of the operator's signed quote. `kind` is chat or
+    embedding. `contextLength` is the shortest context among the model's servers. Both fields are
+    null until a server reports them. If the model's owner has signed a statement, `reportedWeights`
+    is the digest of the weights that the cluster's server says it runs.
+
     An API key is optional. If one is sent, it is checked, because clients test their keys here.
     """
     gateway = gateway_of(request)
@@ -251,8 +253,8 @@ async def get_channel(
     strings in 10⁻⁶ dollars. The next voucher must be for more than `promisedUsd6`. `signature`
     comes from the newest voucher, and proves that `spentUsd6` was authorised.
 
-    `balanceUsd6` is the payer's balance after all charges at this gateway. `roomUsd6` is what this
-    key can pay now. If it is 0, `refusal` says why.
+    `balanceUsd6` is the payer's balance after all charges at this gateway. `roomUsd6` is the most
+    that this key can pay now. If the key can pay nothing, `refusal` gives the reason.
     """
     channel = await _channel(request, parse_address(payer, "payer"), parse_address(key, "key"))
     return _channel_json(gateway_of(request), channel)
@@ -314,9 +316,8 @@ operations.get("/livez", summary="Liveness")(get_livez)
 
 @operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
-    """200 if database, chain and disk work, the account can pay for gas, a cluster is live and a
-    model server answers; otherwise 503 with the reasons.
-    """
+    """Returns 200 if the gateway is ready, otherwise 503 with the reasons. It needs a working
+    database, chain and disk, coins for gas, a live cluster, and a model server that answers."""
     gateway: Gateway = request.app.state.gateway
     failures = await gateway.failures()
     return JSONResponse(

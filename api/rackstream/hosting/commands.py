@@ -106,8 +106,8 @@ _file_option: Final = click.option(
 def init(path: Path, **given: Any) -> None:
     """Set up this folder: write rackstream.toml, the keys and an operator's list of GPUs.
 
-    It sends no transactions. In a terminal, it asks for the node, the platform and the model server
-    unless --rpc-url is given.
+    The command sends no transactions. If you run it in a terminal without --rpc-url, it prompts for
+    the chain's node, the platform and the model server.
     """
     import asyncio
 
@@ -132,7 +132,7 @@ def init(path: Path, **given: Any) -> None:
 
 
 def _check_party(given: dict[str, Any], is_own: bool) -> None:
-    """Reject options that do not fit the party. Expand `--platform` to its platform file's URL."""
+    """Reject options that do not fit the role in `--as`. Expand `--platform` to its file's URL."""
     from rackstream.chain.record.directory import PATH, file_url
 
     party = given["party"]
@@ -253,9 +253,9 @@ def status(path: Path, is_json: bool) -> None:
 def backup(target: Path | None, keep: int | None, path: Path) -> None:
     """Back up keys, files and databases to TARGET. `serve` can keep running.
 
-    TARGET is a file or a folder, preferably on another disk. In a folder, the file is named after
-    the time. The default is backups/ beside rackstream.toml. Backups are encrypted with
-    keys/backup.password, which the first backup creates.
+    TARGET is a file or a folder, preferably on another disk. It defaults to the folder backups/
+    beside rackstream.toml. In a folder, each backup gets a timestamp as its name. Backups are
+    encrypted with the password in keys/backup.password. The first backup creates that file.
     """
     from rackstream.hosting import backup, config
 
@@ -278,8 +278,8 @@ def backup(target: Path | None, keep: int | None, path: Path) -> None:
 def restore(source: Path, password_file: Path, yes: bool) -> None:
     """Restore the backup SOURCE into this folder, and show how much money may be lost.
 
-    It replaces the databases, and adds the keys and files that are missing. If `serve` runs, its
-    services stop meanwhile. It refuses a folder of another chain, platform or cluster.
+    The databases are replaced, and missing keys and files are added. Running services stop during
+    the restore. A folder that belongs to another chain, platform or cluster is refused.
     """
     import asyncio
 

@@ -1,9 +1,9 @@
 """Keeps a machine's accounts supplied with coins for gas.
 
-The user funds the owner's account, and `apply` transfers coins to the services. Later, `serve`
-refills them from the gas account, under a weekly cap. Each refill is logged in a file before it is
-sent. If the file lacks one of the gas account's transactions, as after a restore, that transaction
-is counted as a refill of the maximum size.
+The user funds the owner's account. From there, `apply` pays each service and a separate gas
+account. Later, `serve` refills the services from the gas account, up to a weekly cap. To enforce
+the cap, each refill is logged in a file before it is sent. After a restore, the file may lack some
+of the gas account's transactions. Each missing transaction counts as a refill of the maximum size.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ WEEKLY_GAS: Final = {
 REFILLS_FILE: Final = "refills.json"
 
 PORTIONS: Final = 4
-"""One refill is at most the weekly cap divided by this."""
+"""The weekly cap is divided into this many portions. One refill sends at most one portion."""
 
 _MINING_SECONDS: Final = 60
 

@@ -80,8 +80,8 @@ class Answers:
 
 @dataclass(frozen=True)
 class _Chain:
-    """What `init` has read from the chain. `cluster_id` is the cluster to operate, or else the next
-    free id."""
+    """The facts that `init` has read from the chain. `cluster_id` is the id given with `--cluster`.
+    Without that option, it is the id that the next new cluster will get."""
 
     chain_id: int
     cluster_id: int
@@ -215,7 +215,7 @@ def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
 
 
 def _role_lines(answers: Answers) -> list[str]:
-    """Return the lines of the `[roles]` section. Without a Safe, they are comments to fill in."""
+    """Return the `[roles]` section. If no Safe was given, the roles are commented out."""
     if answers.party != "founder":
         return []
     start = "" if answers.safe else "# "

@@ -47,7 +47,7 @@ class SourceKind(StrEnum):
 class AgentSettings(DirectorySettings, KeySettings):
     """Samples the GPUs of one node or rack and sends signed measurements to every reporter.
 
-    One process runs per node or rack. Its key is that of the account registered for these GPUs.
+    Run one agent per node or rack. Give it the key of the account that is registered for its GPUs.
     """
 
     model_config = variables("RACKSTREAM_AGENT_")
@@ -59,7 +59,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """The chain's id."""
 
     oracle: Account
-    """Address of the chain's MetricsOracle, for which the measurements are signed."""
+    """Address of the MetricsOracle contract. The agent's signatures are valid only for it."""
 
     cluster_id: int = Field(ge=1, le=UINT32_MAX)
     """Id of the cluster to which these GPUs belong."""
@@ -70,23 +70,24 @@ class AgentSettings(DirectorySettings, KeySettings):
     """
 
     data_dir: Path
-    """Folder of the outbox. It must survive restarts and belong to this agent alone."""
+    """Folder for unsent batches (the outbox). It must survive restarts, and must not be shared."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """The source of the time: system, or chain for the time of the newest block."""
+    """The clock to use: system (this machine's time) or chain (the newest block's time)."""
 
     rpc_url: str | None = None
-    """URL of the chain's node, for PLATFORM_URL and for the chain's clock."""
+    """URL of the chain's node. It is needed only with PLATFORM_URL or with CLOCK=chain."""
 
     sample_interval_ms: int = Field(60_000, ge=MIN_SAMPLE_INTERVAL_MS, le=MAX_SAMPLE_INTERVAL_MS)
     """Milliseconds between samples of real GPUs. Must match the cluster's GPU manifest."""
 
     gpus: Annotated[tuple[str, ...], NoDecode] = ()
-    """UUIDs of the GPUs to sample, separated by commas. Default: all that a live source finds."""
+    """UUIDs of the GPUs to sample, separated by commas. Default: all real GPUs that are found."""
 
     attested: bool = False
-    """Have each GPU's chip sign a proof every hour, as an attested cluster requires. GPU names must
-    then end in the chip's device id (PDI): nvml reads it, and dcgm needs it in GPUS."""
+    """Have each GPU's chip sign a proof every hour, as an attested cluster requires. Each GPU's
+    name must then end in its chip's device id (PDI). The source nvml adds the id itself. With dcgm,
+    list the full names in GPUS."""
 
     attest_command: str = "nvattest collect-evidence --format json --nonce"
     """Command that prints the chips' attestation reports. The nonce is appended as its last
@@ -105,15 +106,16 @@ class AgentSettings(DirectorySettings, KeySettings):
     """File with the recorded trace: CSV or .xlsx (docs/files.md)."""
 
     trace_layout: str = ""
-    """The trace's layout, if its header is not enough: `time=NAME,value=NAME` (docs/files.md)."""
+    """Names the trace's columns if they are not recognised: `time=NAME,value=NAME`
+    (docs/files.md)."""
 
     anchor_ms: int | None = Field(None, ge=0, le=2**53 - 1)
-    """Time at which a trace's replay starts, in Unix milliseconds. Default: the recorded time, or
-    now for the self-made trace, which repeats."""
+    """Time at which a trace's replay starts, in Unix milliseconds. By default, a recorded trace
+    keeps its own times. The self-made trace starts now, and repeats."""
 
     silent_until_ms: int = Field(0, ge=0, le=2**53 - 1)
-    """Skip a trace's unsent samples up to this Unix millisecond, so that the time in which the
-    agent was stopped counts as downtime."""
+    """Skip a trace's unsent samples up to this time, in Unix milliseconds. Set it on a restart, so
+    that the time in which the agent was stopped counts as downtime."""
 
     loop: bool = False
     """Repeat the trace without end."""
@@ -125,7 +127,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """The number of parts into which the trace's GPUs are divided."""
 
     idle_watts: int = Field(100, ge=0, le=100_000)
-    """Power of an idle GPU in a trace, whose energy is modelled linearly."""
+    """Power of an idle GPU in a trace. Power rises linearly with use, up to PEAK_WATTS."""
 
     peak_watts: int = Field(700, ge=1, le=100_000)
     """Power of a fully used GPU in a trace."""
@@ -150,11 +152,11 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Longest pause between two attempts, in seconds."""
 
     exit_after_s: int = Field(300, ge=1, le=86_400)
-    """The agent exits with status 1, so that it can be restarted, after this many seconds without a
-    reading from any GPU."""
+    """If no GPU gives a reading for this many seconds, the agent exits with status 1, so that it
+    can be restarted."""
 
     release_s: int = Field(20, ge=1, le=3_600)
-    """Seconds for which the agent releases the GPUs after SIGUSR1, so that they can be reset."""
+    """On SIGUSR1, the agent lets go of the GPUs for this many seconds, so you can reset them."""
 
     host: str = "127.0.0.1"
     """Address of the health endpoint."""
@@ -163,7 +165,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Port of the health endpoint, `/livez` and `/readyz`. Default: there is none."""
 
     retention_hours: int = Field(168, ge=24, le=24 * 365)
-    """Hours after which batches that a reporter did not accept are dropped."""
+    """Hours to keep a batch that a reporter has not accepted. After that, it is dropped."""
 
     first_sequence: int = Field(1, ge=1, le=2**53 - 1)
     """First sequence number of a new outbox. If the old outbox was lost, set this above the last

@@ -127,7 +127,7 @@ RecordFolder = Annotated[Path, BeforeValidator(_folder)]
 """Folder of the deployment records."""
 
 SwitchOvers = Annotated[dict[int, Epoch], NoDecode, BeforeValidator(_switch_overs)]
-"""The first epoch of each version of the rules: `version=epoch`, separated by commas."""
+"""The epoch from which each version of the rules applies, as comma-separated `version=epoch`."""
 
 DatabaseUrl = Annotated[str, AfterValidator(parse_database_url)]
 Account = Annotated[Address, BeforeValidator(_account)]
@@ -170,7 +170,7 @@ class FollowerSettings(ChainSettings):
     """URLs of the chain's nodes, separated by commas. The first that works is used."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """The source of the time: system, or chain for the time of the newest block."""
+    """The clock to use: system (this machine's time) or chain (the newest block's time)."""
 
     @property
     def uses_chain_clock(self) -> bool:
@@ -200,8 +200,8 @@ class KeySettings(ServiceEnvironment):
     def signer(self, chain_id: int) -> Signer:
         """Load the private key for signing on this chain.
 
-        Raises KeyRefused if there is no key, more than one, or an unreadable keystore. Plain and
-        well-known keys are also refused, except on the local chain.
+        Raises KeyRefused unless exactly one key is set and it can be read. An unencrypted key or a
+        publicly known test key is accepted only on the local chain.
         """
         return open_key(self.key, self.keystore, self.keystore_password_file, chain_id)
 
@@ -217,9 +217,8 @@ class ServiceSettings(FollowerSettings, KeySettings):
     port: int
 
     database_url: DatabaseUrl | None = None
-    """URL of a PostgreSQL database for this service alone, `postgresql://…`. A connection pooler
-    must be in session mode. Default: the service starts a PostgreSQL server in its data folder.
-    """
+    """URL of a PostgreSQL database for this service alone, `postgresql://…`. If you use a pooler,
+    set it to session mode. By default, the service starts PostgreSQL in its own data folder."""
 
     poll_ms: int = Field(500, ge=10, le=60_000)
     """Milliseconds between two requests for new blocks. On a public chain the default is several
@@ -252,7 +251,7 @@ class FinalitySettings(FollowerSettings):
 
     @property
     def depth(self) -> int | None:
-        """The confirmations to wait for; None if they follow from the measured block time."""
+        """The number of confirmations to wait for. None means: derive it from the block time."""
         if self.confirmations is None and self.chain_id == LOCAL_CHAIN_ID:
             return 0
         return self.confirmations

@@ -20,11 +20,11 @@ class McpSettings(ServiceEnvironment):
     """An API key. It signs payments locally, and is never sent."""
 
     limit_usd: str
-    """The most that the assistant may spend until this command is started again, in dollars."""
+    """The most dollars that the assistant may spend in total. A restart resets the total."""
 
     model: str | None = None
-    """The model that answers unless the assistant names another one. Default: the gateway's
-    first."""
+    """The model to use if the assistant names none. Default: the first model that the gateway
+    lists."""
 
     timeout_s: float = Field(300.0, gt=0, le=3_600)
     """Timeout for an answer, in seconds."""

@@ -8,8 +8,8 @@ from rackstream.settings.common import ChainSettings, variables
 class StatementSettings(ChainSettings):
     """Writes a holder's income statement for a year: what was earned, paid out and traded.
 
-    Unless variables name a chain, it uses the profile in use, or --profile NAME. The holder is then
-    the profile's account, or --account ALIAS.
+    The chain and the holder come from the current profile, unless environment variables name a
+    chain. Use --profile NAME for another profile, and --account ALIAS for another holder.
     """
 
     model_config = variables("RACKSTREAM_STATEMENT_")

@@ -77,7 +77,7 @@ _READ: Final = text(
 
 @dataclass(frozen=True, slots=True)
 class ListedReceipt:
-    """A receipt and the id of its on-chain batch, which is None until it is collected."""
+    """A receipt and the id of its on-chain batch. The id is None until the charge is collected."""
 
     stored: StoredReceipt
     batch_id: str | None
@@ -125,9 +125,9 @@ class CustomerReceipts:
 class DailySpending:
     """Maintains each customer's spending totals by day and model.
 
-    Receipts are added to the totals in the background, so that no request waits. One process writes
-    all receipts of a key, in the order of their positions. So the totals cover exactly the key's
-    receipts up to its highest `last_position`, and a query adds the later ones.
+    Receipts are added to the totals in the background, so that no request waits. A query must
+    therefore add the newest receipts itself: those after the key's highest `last_position`. This
+    misses none, because a single process writes all of a key's receipts, in order of `position`.
     """
 
     def __init__(self, database: Database) -> None:

@@ -3,17 +3,17 @@
 It is an advisory lock of a session that does nothing else. The process sends a heartbeat on that
 session, and the server ends the session when the heartbeats stop.
 
-A process that has lost the lock may not know it yet. The server therefore enforces these steps,
-which depend on no clock:
+A process that has lost the lock may not know it yet, and keep writing. These steps stop such
+writes inside PostgreSQL, without relying on any clock:
 
 1. The holder's session also holds a token: a lock with a key that only this process knows.
-2. A writer takes a shared lock, and then checks that its process's token is held (`admit`).
-3. A new holder ends all sessions that have the shared lock, and waits until they are gone.
+2. Each writing session takes a shared writers' lock, then checks that the token is held (`admit`).
+3. A new holder ends all sessions that have the writers' lock, and waits until they are gone.
 
 A write of the old holder is thus either finished before the new holder starts, or rejected.
 
-The processes of a gateway can share the lock (`SharedLock`). The steps then apply to each process,
-with separate keys. Step 3 is taken by a process that evicts another (`fence_absent`).
+The processes of a gateway can hold the database together (`SharedLock`). Each process then has its
+own token and writers' lock. Step 3 happens when one process evicts another (`fence_absent`).
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ IS_PRESENT: Final = f"exists (select from {_LOCKS % (_PRESENCE_CLASS, 'processes
 
 @dataclass(frozen=True, slots=True)
 class LockHolder:
-    """The session that holds the lock. The server hides some facts about other roles' sessions."""
+    """The session that holds the lock. Fields are None if PostgreSQL hides them from our role."""
 
     pid: int
     application: str | None
@@ -94,9 +94,9 @@ class LockHolder:
 class DatabaseLock:
     """A process's exclusive right to write to a database.
 
-    While `keep` runs, `failure` is the reason why the lock is not held, or None. `commit_key` is
-    the lock key of the process's `CommitConnection`. `is_registered` is true once the process has
-    had a row in the table `processes`.
+    While `keep` runs, `failure` is None if the lock is held, and otherwise says why it is not.
+    `commit_key` is the advisory lock key that the process's `CommitConnection` takes.
+    `is_registered` becomes true when the process is added to the table `processes`, and stays true.
     """
 
     _TRY_LOCK = "select pg_try_advisory_lock(%s)"
@@ -187,7 +187,6 @@ class DatabaseLock:
             raise StoreUnavailable("this process has lost its lock")
 
     async def release(self) -> None:
-        """Let another process use the database."""
         async with self._turn:
             if self._connection is not None and self._heartbeat is not None:
                 # Unlock first, because the server may notice a closed connection only later.
@@ -252,7 +251,8 @@ class DatabaseLock:
 class SharedLock(DatabaseLock):
     """A lock that all processes of one gateway hold together. It conflicts with a `DatabaseLock`.
 
-    `keep` raises Conflict if this process lost the lock, and the others evicted it meanwhile.
+    `keep` raises Conflict if the other processes evicted this process while it was without the
+    lock.
     """
 
     _TRY_LOCK = "select pg_try_advisory_lock_shared(%s)"
@@ -275,10 +275,10 @@ class SharedLock(DatabaseLock):
 
 
 async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
-    """End the writes of a process that no longer holds its `SharedLock`.
+    """Stop the writes of a process that has lost its `SharedLock`, and return True.
 
-    Returns False if the process still holds the lock. Otherwise the process cannot get the lock
-    back until `transaction` ends.
+    The process then cannot regain the lock until `transaction` ends. If the process still holds the
+    lock, do nothing and return False.
     """
     query = "select pg_try_advisory_xact_lock(%s, %s)"
     if not await transaction.scalar(query, _PRESENCE_CLASS, process_id):

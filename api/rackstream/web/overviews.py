@@ -18,7 +18,7 @@ ReadValues = Callable[[Site, BlockReader, int], Awaitable[dict[str, Any]]]
 
 
 class Overviews:
-    """Caches the data of pages that list many clusters, for up to ten times `cache_seconds`."""
+    """Caches the data of cluster lists. Data may be up to 10 × `cache_seconds` old when served."""
 
     def __init__(self, cache_seconds: float) -> None:
         self._cache = RecentCache(_read, cache_seconds, _KEPT)

@@ -5,11 +5,11 @@
   gpu_package_power or gpu_average_package_power (W).
 - gpu_health: 0 after an error that makes the GPU unusable. Such a GPU gets no reading.
 
-The names can have any prefix (MetricsFieldPrefix); AMD's example configuration sets `amd_`.
+Metric names can have any prefix, such as `amd_` (the exporter's setting MetricsFieldPrefix).
 
-The label serial_number identifies a GPU. A GPU without one needs the label gpu_uuid, which is not
-exported by default. In partitioned mode, the values of the whole GPU are those of partition 0. A
-GPU that has no partitions has the partition NA.
+A GPU is identified by the label serial_number, or else by gpu_uuid, which is off by default.
+A partitioned GPU reports its totals under partition 0, so its other partitions are ignored.
+An unpartitioned GPU reports under the partition NA.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def is_serial_number(text: str) -> bool:
 
 
 def parse_amd(text: str) -> Readings:
-    """Parse the exporter's metrics. Raises SourceUnavailable if no GPU in it has a utilisation."""
+    """Parse the exporter's metrics. Raises SourceUnavailable if no GPU has a usable reading."""
     metrics, missing = metrics_in(_PREFIX.sub("", text), _UNITS)
     # By the GPU's name, then by the exporter's number of the device.
     gpus: defaultdict[str, dict[str, dict[str, int]]] = defaultdict(dict)

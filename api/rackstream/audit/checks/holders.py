@@ -26,16 +26,16 @@ from rackstream.types import Address, ClusterId
 _PARALLEL: Final = 8
 
 _MINING_SECONDS: Final = 0.5
-"""The delay before a second read. While Anvil mines, it can answer with the old block's state and
-the new block's time."""
+"""The delay before a figure that differs is read again. The difference may be false: while Anvil
+mines a block, it can answer with the old block's state and the new block's time."""
 
 _GROUP: Final = 500
-"""The number of holders that are read before their findings are returned."""
+"""Holders are checked in groups of this size. Findings are yielded after each group."""
 
 
 @dataclass(slots=True)
 class _Share:
-    """The replayed state of a cluster's share token. `places` locates each account's last event."""
+    """A share token's state, rebuilt from events. `places` has each account's last transaction."""
 
     cluster_id: ClusterId
     contract: ClusterShare
@@ -55,7 +55,7 @@ class HolderCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """Yield a finding per share contract and per holder. Raises Unavailable or ChainError."""
+        """Yield one finding per share contract and per holder. Raises Unavailable or ChainError."""
         shares: dict[Address, _Share] = {}
         for cluster_id in self._clusters:
             cluster = await self._registry.cluster(cluster_id, block=self._to.number)
@@ -76,7 +76,7 @@ class HolderCheck:
                     yield finding
 
     async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
-        """Compare these accounts with the contract. Differences are confirmed by a re-read."""
+        """Compare these accounts with the contract. An account that differs is read twice."""
         found = await map_concurrently(
             lambda earner: self._earner(share, earner), earners, _PARALLEL
         )
@@ -104,7 +104,7 @@ class HolderCheck:
         )  # fmt: skip
 
     async def _earner(self, share: _Share, earner: Earner) -> Finding:
-        """Compare a holder's figures, or those of a payee of assigned income."""
+        """Compare an account's replayed shares and income with the contract's figures."""
         block, contract = self._to.number, share.contract
         account = share.replay.accounts[earner]
         if earner.payee is None:

@@ -1,11 +1,11 @@
 """Checks the models on sale at gateways against the statements that the models' owners signed.
 
-1. The statement is about this model, signed by its registered owner, for the registered weights.
-2. Each cluster's quote names that owner.
+1. The statement names the model and its registered weights, and the registered owner signed it.
+2. Each cluster's price quote names that owner.
 3. The statement names the weights that the cluster's model server reports.
 
-Step 3 trusts the model server's own report, which the gateway forwards. It therefore finds weights
-that were deployed by mistake, but not an operator who lies.
+Step 3 trusts the model server's own report, which the gateway forwards. So the step detects wrong
+weights that were deployed by mistake. It cannot detect an operator who lies.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Attributes a share's income stream to its holders, in exact fractions, from the share's events.
+"""Replays a share token's events to compute how much of its income each holder has earned.
 
-Each payment (a `Funding`) streams evenly from its arrival to its end. Each second's income is
-divided among that second's holders, in proportion to their shares. The income of assigned shares
-goes to their payee. The stream's clock stands still while there are no shares. Nothing is rounded
-here; the contract's own rounding is below one unit.
+Each payment (a `Funding`) is paid out evenly over time. Each second's income is divided among that
+second's holders, in proportion to their shares. If a holder has assigned the income of some shares,
+the payee earns that income. The stream pauses while no shares exist. This module uses exact
+fractions, whereas the contract rounds by less than one unit.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NOBODY = Address("0x0000000000000000000000000000000000000000")
 class Earner(NamedTuple):
     """An account that earns income: a holder, or a payee to whom `owner` has assigned income.
 
-    After a lost wallet is replaced, an owner can be its own payee, and so count as two earners.
+    One address can be two earners: replacing a lost wallet can make an owner its own payee.
     """
 
     owner: Address
@@ -31,7 +31,7 @@ class Earner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Funding:
-    """An amount in 10⁻⁶ dollars that streams from `at` to `ends_at`, in stream time."""
+    """A payment in 10⁻⁶ dollars, paid out from `at` to `ends_at` (`StreamAttribution.clock`)."""
 
     at: int
     amount: Fraction
@@ -52,10 +52,10 @@ class _Account:
 
 @dataclass(slots=True)
 class StreamAttribution:
-    """Computes which holders earned a traced payment, by replaying a share token's events.
+    """Computes which holders earned one payment (the traced payment), by replaying share events.
 
-    Before applying an event, call `advance` with its Unix time. While no traced money is streaming,
-    only events that change the supply to or from zero need this call.
+    Before applying an event, call `advance` with the event's Unix time. While none of the traced
+    payment is streaming, you may skip that call, unless the event changes the supply to or from 0.
     """
 
     supply: int = 0
@@ -77,7 +77,6 @@ class StreamAttribution:
         return bool(self._fundings)
 
     def advance(self, to: int) -> None:
-        """Advance to Unix time `to`."""
         start = self.clock
         if self.supply == 0:
             if start < self._newest_end:
@@ -90,13 +89,13 @@ class StreamAttribution:
         self._fundings = [funding for funding in self._fundings if funding.ends_at > self.clock]
 
     def fund(self, ends_at: int, traced: Fraction) -> None:
-        """Add money that streams until `ends_at` (stream time). `traced` is the traced part."""
+        """Add a payment that streams until `clock` is `ends_at`. Only `traced` is attributed."""
         self._newest_end = max(self._newest_end, ends_at)
         if traced:
             self._fundings.append(Funding(self.clock, traced, ends_at))
 
     def move(self, sender: Address, receiver: Address, units: int) -> None:
-        """Transfer shares. An issue comes from NOBODY, a burn goes to NOBODY."""
+        """Transfer shares. To issue shares, send from NOBODY. To burn them, send to NOBODY."""
         if sender == NOBODY:
             self.supply += units
         else:
@@ -115,8 +114,8 @@ class StreamAttribution:
         self._settled(Earner(owner)).units -= units - before
 
     def recover(self, lost: Address, replacement: Address) -> None:
-        """Move all earned income, including that of assignments, from `lost` to `replacement`.
-        Earlier events have already moved the shares and assignments."""
+        """Move the income that the wallet `lost` has earned to `replacement`, including income that
+        it assigned to payees. Earlier events have already moved its shares and assignments."""
         for (owner, taker), (payee, _) in list(self._assigned.items()):
             if owner == lost:
                 self._hand_on(Earner(lost, payee), Earner(replacement, payee))

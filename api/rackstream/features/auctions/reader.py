@@ -53,8 +53,8 @@ class Bid:
 
 @dataclass(frozen=True, slots=True)
 class Appraisal:
-    """Figures for judging a bid. `fair_usd6` is the lowest bid that keepers accept; if `is_floor`,
-    the contract enforces it. `cure_usd6` is the payment that cures all defaults for a day."""
+    """Figures for judging a bid. Keepers accept no bid below `fair_usd6`. If `is_floor`, neither
+    does the contract. Paying `cure_usd6` would keep all loans out of default for a day."""
 
     book_usd6: int
     fair_usd6: int
@@ -78,12 +78,12 @@ class Sale:
 
     Attributes:
         number: The newest auction's number; 0 if there was none.
-        lot: None unless an auction is running.
+        lot: The running auction; None if no auction is running.
         bids: The newest auction's bids, the highest first.
         division: How the price was split, or how the leading bid would be split if it won now.
         defaulted: The loans in default, by rank.
         refundable_usd6: The amounts that bidders can withdraw.
-        appraisal: Set only if an auction is running or a loan default allows one.
+        appraisal: None unless an auction is running, or can start because a loan is in default.
     """
 
     cluster_id: ClusterId
@@ -101,7 +101,7 @@ class Sale:
 
     @property
     def floor_usd6(self) -> int:
-        """The lowest price of a sale; 0 if the release has no floor or no sale is possible."""
+        """The lowest sale price that the contract allows; 0 if it has none, or cannot sell now."""
         return self.appraisal.fair_usd6 if self.appraisal and self.appraisal.is_floor else 0
 
     @property

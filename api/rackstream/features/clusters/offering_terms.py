@@ -46,13 +46,13 @@ MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
 DEFAULT_SHORTEST_TERM: Final = 36
 ANY_PAYMENT_BPS: Final = 2 * BPS
-"""A payment limit too high for any loan to reach. Loans before release 0.5.0 all have it."""
+"""Means "no payment limit": no loan can reach it. Loans before release 0.5.0 have this value."""
 
 SPARE_SYMBOL: Final = "REFI"
-"""The symbol prefix of a spare loan (see `LoanLimits`). Nothing else on chain marks such a loan."""
+"""The token symbol of a spare loan (see `LoanLimits`) starts with this. It has no other mark."""
 
 _MAX_DAY: Final = 2**16 - 2
-"""The latest day on which a lock-up can end. The Vehicle uses 2¹⁶ − 1 for its initial lock."""
+"""The latest day on which a lock-up can end. The Vehicle reserves day 2¹⁶ − 1 to mean "locked"."""
 _MAX_COUNTRY: Final = 999
 _CLASSES: Final = ("Retail", "Professional", "Institution")
 
@@ -190,8 +190,8 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """Compute the tightest limits for a loan of `periods` instalments. They allow both equal
-        repayments of principal and level payments."""
+        """Compute the lowest limits that allow repayment in `periods` instalments. The instalments
+        may repay equal parts of the principal, or be equal in total (level payments)."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -283,7 +283,8 @@ def parse(
 
 
 def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
-    """Raise Incoherent if the limits on holders leave too few shares to sell."""
+    """Raise Incoherent if the minimum holding is above the hard cap, or if the limits on holders
+    make the soft cap unreachable."""
     max_units = sale.hard_cap * SHARE
     if charter.min_holding > max_units:
         raise Incoherent(
@@ -389,7 +390,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """Read the cap on a running cost. It defaults to the registered cost, and cannot be lower."""
+    """Read a running cost's cap, which must be at least `registered`. That is also the default."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 
@@ -467,7 +468,7 @@ def _moment(given: Mapping[str, Any], field: str) -> int:
 
 
 def _lock(given: Mapping[str, Any], field: str) -> int:
-    """Parse the first day on which shares can be sold. A time is rounded up to a day."""
+    """Parse the end of a lock-up into days since 1970. A time of day is rounded up to midnight."""
     day = -(-_moment(given, field) // DAY) if field in given else 0
     _require(field, day * DAY, 0, _MAX_DAY * DAY, utc)
     return day

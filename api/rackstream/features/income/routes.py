@@ -106,8 +106,8 @@ async def get_portfolio_events(
     request: Request, address: AddressPath, last_event_id: LastEventId = ""
 ) -> Response:
     """Streams server-sent events, each with the same data as `/v1/portfolio/{address}`. The first
-    comes at once. Another follows each final block with new income, a claim, a transfer, a pledge
-    or a legal order. Amounts that only grow at their known rates cause no event."""
+    event is sent at once. Another follows each final block with new income, a claim, a transfer, a
+    pledge or a legal order. Income that merely accrues at its known rate triggers no event."""
     owner = parse_address(address, "address")
 
     async def read(reading: BlockReader) -> FollowedState:
@@ -136,7 +136,7 @@ async def get_payments(
         bool, Query(description="Also list sales of shares, as the page does.")
     ] = False,
 ) -> Response:
-    """Payments are sorted newest first. New ones appear before the first page."""
+    """Lists the newest payments first. A new payment does not shift the pages that follow."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
@@ -158,7 +158,7 @@ async def get_income(
     days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="Number of days.")] = 30,
     last: Annotated[date | None, Query(description="The last day to list. Default: today.")] = None,
 ) -> Response:
-    """Days are in UTC. Today's income is counted up to the answer's block."""
+    """Days are in UTC. Today's income is counted up to the block that the response names."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     _check_day(last, position.time)

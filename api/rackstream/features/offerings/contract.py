@@ -1,7 +1,7 @@
 """Typed calls and structs of the Offering and of a cluster's Vehicle.
 
-Both contracts exist since release 0.2.0. A deployment without an Offering has no offerings and no
-Vehicles. This module counts whole shares; other contracts count 10⁻⁶ shares.
+Both contracts were added in release 0.2.0, so an older deployment may have neither. Share counts in
+this module are whole shares, whereas the other contracts count in 10⁻⁶ shares.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ CREATION_EVENTS: Final = {
     "Facility": "AuthorityUpdated",
     "HolderGovernor": "LateQuorumVoteExtensionSet",
 }
-"""For each contract, an event that its constructor emits. It locates the creating transaction."""
+"""Maps a contract to an event of its constructor, by which its creating transaction is found."""
 
 
 class OfferingState(IntEnum):
@@ -148,7 +148,7 @@ class Offering(Contract):
     async def refundable_usd6(
         self, cluster_id: int, investor: Address, *, block: At = "latest"
     ) -> int:
-        """The amount that `refund` would pay now, unless the investor is frozen."""
+        """The amount that `refund` would pay now. The figure ignores a freeze of the investor."""
         return int(await self.read("refundableUsd6", cluster_id, investor, block=block))
 
 

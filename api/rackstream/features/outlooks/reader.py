@@ -1,7 +1,7 @@
 """Builds a cluster's outlook (its expected return) from figures on chain.
 
-A live cluster's outlook is based on its last 30 days and its debt. Before that, it is based on the
-issuer's forecast.
+A live cluster's outlook is based on its last 30 days and its debt. Until a cluster is live, its
+outlook is based on the issuer's forecast.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class OutlookReader:
         return await self._read(payers, cluster_id)
 
     async def find(self, reading: BlockReader, cluster_id: ClusterId) -> Prospects | None:
-        """Like `read`, but return None while payments are loading or if a contract is broken."""
+        """Like `read`, but return None if a contract fails, or the payment history is loading."""
         payers = await self._notices.payers.find(reading, cluster_id)
         return await unless_broken(self._read(payers, cluster_id), cluster_id) if payers else None
 
@@ -164,7 +164,7 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
     step = max(cluster.spec.price_paid_usd6 // BPS, 1)
 
     def rounded_up(usd6: int) -> int:
-        """Round a debt up. Debts grow every second, so exact ones would defeat the cache."""
+        """Round a debt up, so that its cache key does not change with each second's interest."""
         return usd6 + -usd6 % step
 
     return replace(
@@ -201,7 +201,7 @@ def _outlook(
 
 
 def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
-    """Build an outlook from the measured income and energy. Busy hours count as hours sold."""
+    """Build an outlook from measured income and energy. Assume that all busy hours were sold."""
     # Leases also pay for GPUs that stand idle.
     busy_bps = income.busy_gpu_seconds * BPS // (income.contracted_gpu_seconds or 1) or BPS
     sold = income.hours * deal.terms.gpu_count * busy_bps

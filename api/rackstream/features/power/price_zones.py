@@ -19,7 +19,7 @@ _SYNONYMS: Final = {
     "MEZ": "CET", "MESZ": "CEST",
 }  # fmt: skip
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
-"""These abbreviations include summer time, as at Nord Pool. Others mean a fixed UTC offset."""
+"""Abbreviations that follow summer time, as Nord Pool uses them. All others are fixed offsets."""
 
 _PLACE: Final = re.compile(r"[A-Z]\w+(?:/[A-Z][\w+-]+)+")
 _SPELLED: Final = re.compile(r"(?<!Australian )([ECMP])[a-z]+ ([SDPE])[a-z]+ Time")
@@ -30,7 +30,8 @@ _OFFSET: Final = re.compile(
 
 
 def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
-    """Parse the time zone in a text; None if unclear. `given` resolves ambiguous abbreviations."""
+    """Return the time zone that a text names, or None if that is unclear. If an abbreviation could
+    mean several zones, the zone `given` is preferred."""
     if len(places := _PLACE.findall(text)) == 1:
         with suppress(ZoneInfoNotFoundError, ValueError, OSError):
             return ZoneInfo(places[0])

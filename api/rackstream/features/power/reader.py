@@ -19,12 +19,12 @@ from rackstream.types import BPS, EPOCH_SECONDS
 
 REBATE: Final = "power"
 GRID_PAYMENT: Final = "curtailment"
-"""The prefix of a grid payment's reference. The first and the last epoch follow it."""
+"""Marks the grid's payment for a shutdown. Its reference is `curtailment FIRST-LAST` (epochs)."""
 
 
 @dataclass(frozen=True, slots=True)
 class PricedHour:
-    """An hour's energy use with cooling, the cluster's tariff and the supplier's price."""
+    """One hour's energy, including cooling. The cluster pays `tariff`; the operator, `price`."""
 
     epoch: int
     kwh: Fraction
@@ -58,7 +58,7 @@ class PowerBill:
 
     @property
     def rebate_usd6(self) -> int:
-        """The amount that the operator owes back; negative if the tariff did not cover the cost."""
+        """The cluster's overpayment, which the operator owes it. Negative if it paid too little."""
         return self.charged_up_usd6 - self.cost_down_usd6
 
 
@@ -118,9 +118,9 @@ async def read_bill(
 async def read_payments(
     platform: Platform, cluster_id: int, purpose: str, epochs: range
 ) -> list[Payment]:
-    """Read the operators' payments for `purpose` that cover any of these hours, newest first.
+    """Read the operator's payments for `purpose` that cover any of these hours, newest first.
 
-    Other payers are ignored, because anybody can pay a cent with any reference.
+    Other payers are ignored. Otherwise anybody could make an hour look paid by sending one cent.
     """
     payments = []
     async for event in platform.waterfall.newest_first(

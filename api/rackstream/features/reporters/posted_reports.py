@@ -45,8 +45,8 @@ async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, 
 
 
 def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | None:
-    """Decode a transaction's `postReport` arguments. Return None if it is not a direct call for the
-    report with `root`, as when another contract posted the report."""
+    """Decode a transaction's `postReport` arguments. Return None unless the transaction itself
+    calls `postReport` with `root`. For example, a call through another contract gives None."""
     calldata = bytes.fromhex(str(transaction["input"]).removeprefix("0x"))
     arguments = contract_abi("MetricsOracle").functions["postReport"].decode_arguments(calldata)
     if not arguments or arguments[0][3] != root:

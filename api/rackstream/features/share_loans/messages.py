@@ -38,7 +38,7 @@ _SOURCES: Final = {
 
 
 class ShareLoanRefused(Conflict):
-    """The transaction would fail now. `limit` has the nearest amounts that would pass, if any."""
+    """The transaction would fail now. If other amounts would work, `limit` holds the nearest."""
 
     code = "share-loan-refused"
 

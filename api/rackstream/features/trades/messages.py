@@ -25,7 +25,7 @@ BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller.
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
 FAR_PERCENT: Final = 20
-"""A price this many per cent from the market gets a warning, and market orders skip it."""
+"""A price this far from the market price gets a warning. Market orders skip even worse offers."""
 
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
@@ -48,7 +48,7 @@ REVERTS: Final[Reverts] = {
 
 
 class TradeRefused(Conflict):
-    """The trade would fail now. `limit` has the nearest quantities that would pass, if any."""
+    """The trade would fail now. If other quantities would work, `limit` holds the nearest."""
 
     code = "trade-refused"
 
@@ -90,14 +90,14 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
 
 
 def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warn a taker if the offer's price is far from that side's market price or the last trade."""
+    """Warn if an offer's price is far from the last trade, or from the comparable ask or bid."""
     return _far_from(offer.price_usd6, _side(quotes, is_sale=offer.is_sale), quotes)
 
 
 def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]:
     """Warn if an order cannot be filled, or if its worst price is far from the market price.
 
-    A sale is also compared with the ask, because a single bidder can set the bid price.
+    A sale is compared with the ask as well as the bid, because one bidder alone can set a low bid.
     """
     prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
     warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
@@ -151,7 +151,7 @@ def _unfilled(order: Order, takes: Sequence[Take]) -> str:
 
 
 def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
-    """Return {label: price} for the ask or the bid. A thin market uses its best offer's price."""
+    """Return {label: price} for the ask or bid. In a thin market, use the best offer's price."""
     name, usd6, best = (
         ("lowest ask", quotes.ask_usd6, quotes.ask)
         if is_sale

@@ -1,4 +1,4 @@
-"""The range of a request's cost, which its payment must cover."""
+"""The lowest and highest cost of a request, against which its payment is checked."""
 
 from __future__ import annotations
 

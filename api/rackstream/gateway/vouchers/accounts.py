@@ -1,11 +1,11 @@
 """Caches payers and their channels: loads them on first use, and refreshes them with every block.
 
-A payer is registered before it is read, so that no event is missed. Each payer has a mutex, so that
-older state never overwrites newer state. Addresses without a session key and without money are not
-cached.
+A payer is put into the cache before its state is read, so that events during the read are not
+missed. Each payer has a mutex, so that older state never overwrites newer state. An address with
+neither a session key nor money is not cached.
 
-A payer's channels are read before its balance. If vouchers are collected between the two reads, the
-payer then looks poorer, never richer.
+A payer's channels are read before its balance. A collection between the two reads is then
+subtracted twice. That is safe, whereas the opposite order would overstate the payer's money.
 """
 
 from __future__ import annotations
@@ -30,9 +30,8 @@ from rackstream.types import Address
 _log = structlog.get_logger(__name__)
 
 MAX_CHAIN_AGE_SECONDS: Final = 120.0
-"""The gateway accepts no voucher if it cannot read the chain for longer than this, or while the
-node is stuck, because balances may be out of date.
-"""
+"""The longest time for which the gateway accepts vouchers without a successful read of the chain.
+After that, or while the node is stuck, the cached balances may be out of date."""
 
 # After a longer gap, all payers are refreshed instead of searching the events.
 _MAX_EVENT_BLOCKS: Final = 1_000
@@ -48,9 +47,9 @@ _MAX_WAITING_NEW_PAYERS: Final = 256
 class Accounts:
     """Caches payers' balances and channels. `run` keeps them in sync with the chain.
 
-    `credit_usd6` caps each payer's unsecured debt. A channel that owes more than `lock_above_usd6`
-    needs locked funds, which count after `confirmations` blocks. `owns` says whether this process
-    serves a payer.
+    `credit_usd6` caps each payer's unsecured debt. To owe more than `lock_above_usd6`, a channel
+    needs funds locked on chain. Such a lock is trusted after `confirmations` blocks. `owns(payer)`
+    says whether this process serves the payer.
     """
 
     client: ChainClient
@@ -105,13 +104,14 @@ class Accounts:
         return channel
 
     def require_recent_chain(self) -> None:
-        """Raise ChainUnavailable if the chain has not been read for too long."""
+        """Raise ChainUnavailable if the last read of the chain is over MAX_CHAIN_AGE_SECONDS
+        old."""
         now = asyncio.get_running_loop().time()
         if self._last_read_at is None or now - self._last_read_at > MAX_CHAIN_AGE_SECONDS:
             raise ChainUnavailable(self.client.node.url, "payers' balances may be out of date")
 
     async def depth(self) -> int:
-        """The number of blocks that must follow a lock's block before the lock counts."""
+        """The number of confirmations after which a lock on a payer's funds is trusted."""
         return await depth_of(self.client, self.confirmations)
 
     async def _open(self, payer: Address, key: Address) -> Channel:
@@ -170,8 +170,8 @@ class Accounts:
             channel.spent_usd6 = stored.spent_usd6
 
     async def reload(self) -> None:
-        """Reload the channels' spent and promised amounts from the database. A higher voucher in
-        memory is kept, because its signature was already checked. Raises StoreUnavailable."""
+        """Reload the channels' spent and promised amounts from the database. A promised amount is
+        never lowered, because its voucher has already been verified. Raises StoreUnavailable."""
         cached = dict(self._channels)
         stored = await self.store.channels(list(cached))
         # Channels that were added during the query were read after it.
@@ -223,8 +223,8 @@ class Accounts:
         self._last_read_at = asyncio.get_running_loop().time()
 
     async def _follow_until(self, block: Block) -> None:
-        """Refresh the payers whose events appeared or vanished, up to `block`. Recent blocks are
-        reread each time, because a lagging node may have omitted events."""
+        """Refresh each payer for whom an event has appeared or vanished in the blocks up to
+        `block`. Recent blocks are read again each time, because a lagging node may omit events."""
         anchor, lag = self._anchor, await self.client.lag_blocks()
         concerned, events = None, {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:
@@ -244,7 +244,7 @@ class Accounts:
         self._anchor, self._last_hash, self._events = anchor, block.hash, events
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Block all of a channel's vouchers from reuse, because a collection will publish them."""
+        """Treat a channel's vouchers as used, because collecting is about to make them public."""
         channel = self._channels.get((payer, key))
         if channel is not None:
             channel.forget_used()

@@ -4,11 +4,11 @@ Such a payment is valid if:
 
 1. A successful transaction used the authorisation and moved its value to the named address.
    `AuthorizationUsed` without that `Transfer` is no payment.
-2. It did not go through X402Settler, which has already split such a payment among its recipients.
+2. The payment bypassed X402Settler. Otherwise that contract has already paid the money out.
 3. The transaction has enough confirmations, and is no older than `MAX_AGE`.
 
-The signed payment is public on chain, so the gateway serves whoever presents it first. Any unused
-amount is still refunded to the payer.
+Anybody can copy such a payment from the chain, and the gateway serves whoever presents it first.
+But the refund of any unused amount always goes to the payer.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from rackstream.types import Digest
 PENDING: Final = "settlement_pending"
 
 MAX_AGE: Final = Span(20_000, 10_000)
-"""The search for settlements goes back no further than this."""
+"""The gateway does not search for external settlements that are older than this."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -41,11 +41,8 @@ class ExternalSettlements:
     confirmations: int | None
 
     async def paid_in(self, authorization: Authorization) -> Digest | None:
-        """The transaction by which somebody else has settled this payment; None if there is none.
-
-        Raises PaymentRefused while it has too few confirmations; the payment can be sent again
-        later.
-        """
+        """Return the transaction in which a third party settled this payment, or None. Raises
+        PaymentRefused if that transaction has too few confirmations. The client can then retry."""
         if not await self.stablecoin.is_used(authorization.payer, authorization.nonce):
             return None
         newest = (await self.client.block()).number

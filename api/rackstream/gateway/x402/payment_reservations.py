@@ -5,7 +5,7 @@
 2. The reservation is released when the request ends. If settlement was never requested, the payment
    is deleted and can be used again. If the payment was settled in advance, its usage is recorded
    now: the receipt's charge, or 0 if the customer got no output.
-3. A write that fails is retried. After a crash, all reservations of the last process are released.
+3. Failed database writes are retried. After a crash, the next process releases all reservations.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def wallet_too_low(needed_usd6: int, balance_usd6: int) -> PaymentRefused:
 
 
 class PaymentReservations:
-    """Ensures that each x402 payment serves one request. Only the leader process reserves."""
+    """Ensures that each x402 payment pays for one request only. The leader process runs this."""
 
     def __init__(self, store: ExactPaymentStore, journal: JournalStore) -> None:
         self._store = store
@@ -56,8 +56,8 @@ class PaymentReservations:
     async def reserve(
         self, taken: AcceptedPayment, balance_usd6: int, paid: Collection[Authorization]
     ) -> None:
-        """Reserve a payment for one request. `paid` lists payments that are mined but not yet
-        recorded; `balance_usd6` is the payer's balance after those payments.
+        """Reserve a payment for one request. `paid` lists the payments that are mined, but that the
+        database still shows as unsettled. They are already deducted from `balance_usd6`.
 
         Raises PaymentRefused if the payment was used before, or if the balance does not cover it.
         """

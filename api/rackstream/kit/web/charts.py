@@ -1,6 +1,6 @@
 """Charts as SVG. Widths are in per cent and heights in pixels, so that text is never scaled.
 
-The stylesheet has the colours. Templates insert charts unescaped: texts are escaped here.
+Colours come from the stylesheet. This module must escape all text, because templates do not.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def split_bar(parts: Mapping[str, int], text: str) -> str:
 
 
 def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text: str) -> str:
-    """A progress bar towards a minimum and a maximum, which `names` labels."""
+    """Draw a progress bar with marks at `minimum` and `maximum`. `names` has their two labels."""
     at, (first, last) = _percent(minimum, maximum), map(escape, names)
     # Near either end, the minimum's label would leave the chart or overlap the maximum's.
     side = "first" if 4 * minimum < maximum else "last"
@@ -55,7 +55,7 @@ def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text:
 
 
 def flow(parts: Mapping[str, int]) -> str:
-    """Draw a payment that divides into its parts, in order. Each part ends in its own lane."""
+    """Draw a Sankey diagram: one payment on the left splits into one band for each part."""
     height, scale = _LANE * len(parts), _THICKEST / (max(parts.values()) or 1)
     start = height - (_LANE - _THICKEST) / 2 - sum(parts.values()) * scale
     paths = ""
@@ -92,9 +92,10 @@ def steps(
     height: int = 96,
     is_past: bool = False,
 ) -> str:
-    """Draw a step chart with one value for each slot; None is a gap. `labels` name the slots.
+    """Draw a step chart, with one step for each value. A value of None leaves a gap.
 
-    `lines` are the grid's values (default: round ones from zero), and `words` formats them.
+    `labels` has (index, text) pairs for the x axis. `lines` has the values of the grid lines, and
+    defaults to round numbers from zero. The function `words` formats these values.
     """
     lines = lines or _round_values(max(value or 0 for value in values))
     modifier, paths = "" if is_past else " later", ""
@@ -117,9 +118,9 @@ def steps(
 
 
 def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
-    """Draw a stacked bar chart. Each column maps names to 10⁻⁶ dollars, the first on top.
+    """Draw a stacked bar chart. Each column maps its segments' names to 10⁻⁶ dollars, top down.
 
-    The last column is drawn as unfinished. Negative amounts are not drawn.
+    The last column is styled as still in progress. Negative amounts are not drawn.
     """
     lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
     height, whole, body = 150, lines[-1], ""
@@ -140,7 +141,7 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
 
 
 def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
-    """Draw each case's total payback (10⁻⁶ dollars) by month, against the amount invested."""
+    """Draw one line per scenario: the 10⁻⁶ dollars returned by each month. Mark the stake too."""
     lines = _round_values(max(stake_usd6, *(totals[-1] for totals in cases)))
     height, months, paths = 200, len(cases[0]), ""
     for number, totals in enumerate(cases, 1):

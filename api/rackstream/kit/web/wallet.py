@@ -1,7 +1,7 @@
-"""Answers for the script `static/wallet.js`: transactions to sign.
+"""Builds the responses that give the script `static/wallet.js` a transaction to sign.
 
-The server has no key and sends nothing. A planner simulates the transaction first, so that the page
-can name an obstacle before the wallet opens.
+The server has no key and sends no transactions. It simulates each transaction first, so that the
+page can explain a failure before the wallet opens.
 """
 
 from __future__ import annotations
@@ -70,11 +70,11 @@ class WalletRoute(APIRoute):
 async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """Respond with a plan's next transaction for the wallet to sign, and the terms to review.
 
-    If the answer says `hasMore`, the script requests the plan again after the step, with the
-    answer's `fields` in the query. The step's function must be in `EVENTS` in `web/outcomes.py`.
+    If the response has `hasMore`, the script sends the transaction and then asks again, adding the
+    response's `fields` to the query. `EVENTS` in `web/outcomes.py` must list the function called.
 
-    The query parameter `signer` names the account that pays the network fee. With `batch`, the
-    wallet sends all `calls` at once (EIP-5792). With `batch=sponsored` it can also use a paymaster.
+    The query parameter `signer` names the account that pays for gas. The parameter `batch` asks for
+    all steps at once (EIP-5792). `batch=sponsored` also asks for a paymaster to pay the gas.
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
@@ -140,15 +140,15 @@ async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str 
 
 
 def _listed(line: str) -> str:
-    """Turn a term that is indented for the terminal into a list item."""
+    """Convert a line of a plan's terms for the web: an indented line becomes a list item."""
     return f"– {line.lstrip()}" if line.startswith(" ") else line
 
 
 async def simulated_step(
     request: Request, planner: Callable[..., Awaitable[Plan]], *arguments: object
 ) -> Response:
-    """Build a plan with `planner(platform, account, *arguments)` for the account in the path,
-    simulate all of it, and answer with its next step."""
+    """Call `planner(platform, account, *arguments)`, where the account comes from the URL's path.
+    Simulate all steps of the resulting plan, and respond with the first."""
     platform = site_of(request).platform
     account = parse_address(request.path_params["address"], "address")
     plan = await planner(platform, account, *arguments)
@@ -171,7 +171,6 @@ def parse_clusters(text: str) -> list[ClusterId]:
 
 
 def _words(error: RackstreamError) -> str:
-    """Reword an error for a page's reader."""
     if isinstance(error, MistypedAddress):
         return f"This address has a typing error. {error.ADVICE}."
     if isinstance(error, Malformed):

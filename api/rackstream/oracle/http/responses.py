@@ -29,7 +29,7 @@ _GPUS_PER_SPREAD_MS: Final = 4
 
 
 def receipt(accepted: Accepted) -> dict[str, object]:
-    """Build a `schemas.BatchReceipt` as a plain dict. The model would slow each batch by 10 %."""
+    """Build a `schemas.BatchReceipt` as a plain dict. Pydantic would slow each batch by 10 %."""
     batch = accepted.batch
     return {
         "batchId": to_hex(accepted.id),

@@ -1,5 +1,5 @@
-"""Availability, utilisation and energy over time: from the stored sums of closed epochs, and
-otherwise from the samples."""
+"""Computes time series of availability, utilisation and energy. It uses the stored sums of closed
+epochs where it can, and the raw samples otherwise."""
 
 from __future__ import annotations
 
@@ -40,17 +40,17 @@ MIN_STEP_SECONDS: Final = 60
 MAX_SECONDS: Final = 31 * 86_400
 
 MAX_SAMPLES: Final = 500_000
-"""Samples that one request may cover: a few seconds of computation."""
+"""The most samples that one request may read. So many take a few seconds to process."""
 
 MAX_GPUS_FROM_SAMPLES: Final = 50_000
 """The most GPUs for which figures are computed from samples. A larger cluster produces more than
 MAX_SAMPLES in ten minutes."""
 
 MAX_GPU_POINTS: Final = 1_000_000
-"""The maximum GPUs × points in one request, which also limits the computation."""
+"""Limits a request's work: the number of GPUs times the number of points may not exceed this."""
 
 MAX_LISTED_GPUS: Final = 10_000
-"""The maximum GPUs × points in a request that lists each GPU."""
+"""Replaces MAX_GPU_POINTS for a request that asks for each GPU's own figures."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +192,7 @@ class TimeSeries:
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """An epoch or part of one. It has stored sums (`periods`), or GPUs to measure (`gpus`)."""
+    """An epoch or part of one. Its figures come from `periods` (stored sums), or from samples."""
 
     from_ms: int
     until_ms: int

@@ -30,12 +30,13 @@ class EpochBatches:
         self._listing = asyncio.Lock()
 
     async def are_closed(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
-        """Whether a proposer can stop waiting for samples: every agent with a GPU in service has
-        declared the epoch complete, without a gap in its batches, or the deadline has passed."""
+        """Whether a proposer can stop waiting for samples. It can once the deadline has passed. It
+        can stop earlier if every agent with a GPU in service has declared the epoch complete, and
+        none of these agents' batches is missing."""
         return await self._is_over(clusters, epoch, epoch_window_ms(epoch)[0])
 
     async def are_declared(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
-        """Like `are_closed`, but ignores gaps in the batches, which the peers may fill."""
+        """Like `are_closed`, but allows missing batches, since other reporters may have them."""
         return await self._is_over(clusters, epoch, None)
 
     async def undeclared(
@@ -44,8 +45,8 @@ class EpochBatches:
         """Find, for each cluster, the agents that have not declared the epoch complete. Clusters
         without such agents are omitted.
 
-        Gaps in an agent's batches are ignored unless `gapless_from_ms` is set. A reporter that
-        validates a proposal can ignore gaps, because it detects omitted batches separately.
+        If `gapless_from_ms` is set, also list the agents with a batch missing after that time. A
+        reporter that validates a proposal does not need this: it checks for omitted batches itself.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
         return {

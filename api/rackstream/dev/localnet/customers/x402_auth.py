@@ -28,8 +28,8 @@ EXACT = "exact"
 
 
 class ExactAuth(httpx.Auth):
-    """x402 payments for `httpx.AsyncClient`. A repeated request is paid again. The callback `now`
-    returns the chain's time in Unix seconds."""
+    """Makes an `httpx.AsyncClient` pay by x402. If the caller sends a request twice, it pays twice.
+    The callback `now` returns the chain's time in Unix seconds."""
 
     def __init__(self, signer: Signer, now: Callable[[], Awaitable[int]]) -> None:
         self._signer = signer

@@ -60,7 +60,7 @@ async def find_claims(
 ) -> Claims:
     """Plan the claims of `owner`'s income, with up to MAX_CLAIMS clusters in each step.
 
-    With `limit`, only that many clusters are claimed, the largest amounts first.
+    If `limit` is set, claim from at most that many clusters: those that owe the most.
     """
 
     async def simulate(cluster_id: ClusterId) -> int | ContractReverted:

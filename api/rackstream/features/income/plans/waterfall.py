@@ -1,4 +1,4 @@
-"""Plans payments into a cluster's waterfall and proceeds, and its officers' withdrawals."""
+"""Plans payments to a cluster (income, proceeds) and from it (running cost, reserve)."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from rackstream.formatting import price
 from rackstream.types import Address
 
 _SPARE_GAS: Final = 200_000
-"""Extra gas for a distribution. If an hour ends before the transaction is mined, the distribution
-also releases escrowed income and starts a stream. That can more than double the gas."""
+"""Gas added to a distribution's estimate. If the hour ends before the transaction is mined, the
+distribution also releases escrowed income and starts a stream, which can more than double its
+gas."""
 
 
 async def plan_payment(
@@ -72,7 +73,7 @@ async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
 async def plan_cost_withdrawal(
     platform: Platform, sender: Address, cluster_id: int, payee: Address
 ) -> Plan:
-    """Plan to withdraw the running cost of final hours, as far as income has covered it."""
+    """Plan to pay out the operator's running cost for final hours, as far as income covers it."""
     await platform.cluster(cluster_id)
     state = await platform.waterfall.state(cluster_id)
     if not (usd6 := state.operator_earned - state.operator_paid):

@@ -18,9 +18,9 @@ class Line:
     """One payable item of a statement: an amount earned during `days` (days since 1970).
 
     Attributes:
-        parts: References of the lines that this line includes. Their payments count towards it.
+        parts: References of smaller lines inside this one. Paying them pays part of this line.
         whole: The reference of another line that includes this one.
-        aliases: Other references under which it may have been paid.
+        aliases: Other references that an earlier payment of this line may have used.
     """
 
     reference: str
@@ -33,13 +33,13 @@ class Line:
 
 @dataclass
 class Summary:
-    """How a file was read. Iterating gives its notes and warnings.
+    """A report on reading a statement file. Iterate over it to get its sentences.
 
     Attributes:
         columns: The name of each column that was used, by its key.
-        total_usd6: The file's positive amounts: the sum of the lines and of `left_out`.
-        left_out: Amounts by reason.
-        withdrawn: The listed references that yield no income, each with the reason.
+        total_usd6: The sum of the file's positive amounts. It equals the lines plus `left_out`.
+        left_out: The amounts that are in no line, totalled by the reason for leaving them out.
+        withdrawn: The file's references that earn nothing, each with a reason such as a refund.
     """
 
     format: str

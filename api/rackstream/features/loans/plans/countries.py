@@ -1,7 +1,7 @@
 """Makes a cluster's loans exclude the same countries as its shares.
 
-Only contracts before release 0.4.0 need this change. The cluster's offices must agree to it. The
-exclusion takes effect at once if nobody has lent yet.
+Only contracts before release 0.4.0 need these extra calls, and the cluster's offices must agree to
+them. If a loan has no lenders yet, its exclusions take effect at once.
 """
 
 from __future__ import annotations

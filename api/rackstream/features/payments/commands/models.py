@@ -68,7 +68,7 @@ async def register(
 ) -> None:
     """Register a model under the name that customers use.
 
-    You earn its royalty only if operators name you with `model quote --model-owner`.
+    A cluster pays you the royalty only if its operator names you in `model quote --model-owner`.
     """
     from rackstream.domain.payments.work import model_id_of
     from rackstream.features.payments.plans import register_model
@@ -216,8 +216,8 @@ async def quote(
 ) -> None:
     """Sign a cluster's prices for a model and write them to a gateway's fleet file.
 
-    They replace the cluster's earlier prices for this model. As the load grows, a price rises from
-    its base (--input, --output) to its ceiling.
+    The new prices replace the cluster's earlier prices for this model. --input and --output set the
+    base prices. As the load grows, each price rises from its base to its ceiling.
     """
     from rackstream.domain.payments.prices import Price, Quote, SignedQuote
     from rackstream.features.payments import fleet_file, messages, plans

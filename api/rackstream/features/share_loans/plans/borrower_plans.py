@@ -31,9 +31,9 @@ async def plan_borrowing(
     units: int | None = None,
     borrower: Address | None = None,
 ) -> Plan:
-    """Plan to borrow from an offer, with `units` shares (default: the fewest) as new collateral.
+    """Plan to borrow from an offer, adding `units` shares (default: just enough) as collateral.
 
-    Set `borrower` to borrow on the loan of a lost wallet that the account has replaced.
+    If the account has replaced a lost wallet, pass that wallet as `borrower` to add to its loan.
     """
     require_ranges(
         ShareLoanRefused,
@@ -247,10 +247,10 @@ async def plan_price(
 async def wallet_attestation(
     context: ShareLoanContext, loan: ShareLoanId
 ) -> tuple[Address, dict[str, Any] | None]:
-    """Return the loan wallet, and an attestation that admits it with the borrower's details.
+    """Return the wallet that holds the loan's collateral, and a KYC attestation for that wallet.
 
-    The attestation is None if the loan wallet is already admitted with these details. Raises
-    NotFound unless the borrower's current wallet is admitted.
+    The attestation copies the borrower's details. It is None if the loan wallet is already admitted
+    with these details. Raises NotFound if the borrower's current wallet is frozen or not admitted.
     """
     identity = context.platform.identity
     wallet, holder = await context.contract.wallet_of(loan), await context.contract.holder_of(loan)

@@ -28,9 +28,9 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True)
 class ShareLoanContext:
-    """The offers and loans that `account`'s next transaction will see, with planning helpers.
+    """The offers and loans as of `account`'s next transaction, and helpers for planning it.
 
-    Its methods, and the planners that take it, raise ShareLoanRefused.
+    Its methods raise ShareLoanRefused. So do all planning functions that take this context.
     """
 
     account: Address
@@ -63,9 +63,10 @@ class ShareLoanContext:
         return ClusterShare(self.platform.client, share)
 
     async def loan_id(self, cluster_id: int, borrower: Address | None = None) -> ShareLoanId:
-        """Find a loan. The default borrower is the account, or a lost wallet that it has replaced.
+        """Return the id of `borrower`'s loan in a cluster.
 
-        An open loan is preferred, then a repaid loan whose shares were not released.
+        Without `borrower`, search the loans of the account and of the lost wallets that it has
+        replaced. Prefer an open loan, then a repaid loan that still holds its shares.
         """
         share = await self.share_of(cluster_id)
         if borrower is not None:
@@ -105,9 +106,9 @@ class ShareLoanContext:
     async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> Step | None:
         """Build a stablecoin approval that covers this amount and the account's open offers.
 
-        `margin_usd6` is the part of the amount for future interest. Returns None if the allowance
-        lacks at most half of that margin. Interest keeps accruing, so without this tolerance a plan
-        that is rebuilt after its approval would need another approval.
+        `margin_usd6` is the part of the amount that allows for future interest. Returns None if the
+        allowance is short by at most half of this margin. The tolerance is needed because the debt
+        grows each second: a plan rebuilt after its approval would otherwise ask for another one.
         """
         offers = self.book.open_offers(self.moment.time)
         offered = sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
@@ -128,7 +129,7 @@ class ShareLoanContext:
         approval: Step | None = None,
         **fields: Any,
     ) -> Plan:
-        """Plan a contract call, and simulate it unless `approval` is given. `fields` go to Plan."""
+        """Plan a contract call. It is simulated, unless it must wait for the step `approval`."""
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text)
@@ -137,8 +138,8 @@ class ShareLoanContext:
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()
     ) -> ContractReverted | None:
-        """Simulate a call. If it reverts with an error in `until`, return that error. Any other
-        error raises ShareLoanRefused."""
+        """Simulate a call. `until` names the errors that the caller expects: these are returned.
+        Any other error raises ShareLoanRefused."""
         contract = self.contract
         data = contract.encode(function, *arguments)
         try:
