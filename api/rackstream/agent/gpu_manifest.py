@@ -60,7 +60,7 @@ def add_arguments(parser: ArgumentParser) -> None:
 
 
 async def listed_by(meter: Meter) -> list[str]:
-    """The UUIDs of all GPUs of a meter. Raises SourceUnavailable if one cannot be read."""
+    """List the UUIDs of a meter's GPUs. Raises SourceUnavailable if a GPU cannot be read."""
     try:
         readings = await meter.read()
     finally:
@@ -71,10 +71,10 @@ async def listed_by(meter: Meter) -> list[str]:
 
 
 def write(arguments: Namespace, uuids: list[str]) -> str:
-    """Write the manifest; returns a summary.
+    """Write the manifest, and return a summary for the user.
 
-    Raises subclasses of InvalidInput if a value is invalid, a GPU occurs twice, or the file exists
-    and `--add` is not given. Then the file is unchanged.
+    Raises InvalidInput, without changing the file, if a value is invalid, if a GPU occurs twice, or
+    if the file exists and `--add` is not given.
     """
     path: Path = arguments.file
     agent = parse_address(arguments.agent, "--agent")

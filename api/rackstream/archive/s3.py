@@ -23,10 +23,10 @@ _SILENCE_SECONDS: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """An archive in an S3 bucket. `path` is the bucket and the prefix.
+    """An archive in an S3 bucket. `path` has the form `BUCKET/PREFIX`.
 
-    Without `keys` (access and secret key), requests are anonymous. Without an `endpoint`, they go
-    to Amazon S3.
+    `keys` are the access key and the secret key; if None, requests are anonymous. If `endpoint` is
+    None, requests go to Amazon S3.
     """
 
     path: str

@@ -30,7 +30,8 @@ Sentence = str | Callable[[Mapping[str, Any]], str]
 Reverts = Mapping[str, Sentence | tuple[Sentence, str]]
 
 HOW_TO_APPLY: Final = "Apply on the platform’s page “Get ready”."
-"""Ends each refusal for lack of admission. Commands replace it with the profile's `apply_url`."""
+"""The last sentence of each error that says a wallet is not admitted. Commands replace the sentence
+with a link if the profile has an `apply_url`."""
 
 _FEATURES: Final = "rackstream.features"
 

@@ -87,7 +87,7 @@ def _judge(number: int, entry: object, nonce: bytes | None) -> _Verdict:
 
 
 def _once_each(verdicts: list[_Verdict]) -> list[_Verdict]:
-    """Refuse duplicate chips, because one chip can sign any number of reports."""
+    """Refuse each report after a chip's first, so that one chip cannot pass for many GPUs."""
     first = {verdict.pdi: verdict.number for verdict in reversed(verdicts)}
     return [
         verdict

@@ -87,14 +87,14 @@ is described in `rackstream.chain.contract_releases`."""
 
 
 def compiled() -> Release:
-    """The contracts of the current sources, from the compiler. Only in a checkout."""
+    """Compile the current sources into a release. This needs a checkout of the repository."""
     containers = contract_build.compile_contracts()
     contracts = {name: _released(name, containers[name].contract_type) for name in CONSTRUCTORS}
     return Release(UNRELEASED, contracts)
 
 
 def is_fresh() -> bool:
-    """Whether the sources compile to the newest release file. It works only in a checkout."""
+    """Whether the newest release file matches the compiled sources. This needs a checkout."""
     path = contract_releases.path_of(contract_releases.newest_name())
     return path.read_text() == contract_releases.render(compiled())
 

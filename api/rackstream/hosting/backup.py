@@ -5,8 +5,8 @@ A backup is a tar file with a dump of each database, the cache of past events, a
 member is encrypted in chunks with AES-GCM, using the password in `keys/backup.password`. The hashes
 prove that no chunk is missing or out of order.
 
-A restore replaces the databases, and adds the files and keys that are missing. Existing files and
-keys are newer, so they stay. docs/live.md describes how the services catch up.
+A restore replaces the databases. It adds missing files and keys, but never overwrites existing
+ones, because those are newer than the backup. docs/live.md describes how the services catch up.
 """
 
 from __future__ import annotations
@@ -132,7 +132,7 @@ async def restore(
     ask: Callable[[], object],
     say: Callable[[str], None],
 ) -> None:
-    """Restore a backup into `folder`. `ask` gets the user's confirmation before any change."""
+    """Restore a backup into `folder`. `ask` is called first, so that the user can confirm."""
     with TemporaryDirectory(dir=folder) as name:
         work = Path(name)
         content = _unpack(source, password, work)
@@ -175,7 +175,7 @@ def _events_file(config: Config) -> Path:
 
 
 def _copy_events(source: Path, target: Path) -> bool:
-    """Copy the event cache. It only saves time, so a missing or damaged one is skipped."""
+    """Copy the event cache. Skip a missing or damaged cache, because it can be rebuilt."""
     with suppress(sqlite3.Error, OSError):
         if source.exists():
             event_cache.copy(source, target)
@@ -226,7 +226,7 @@ def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[st
 
 
 def _cipher(password: Path) -> AESGCM:
-    """Derive the key by one hash: the password has 256 random bits and needs no stretching."""
+    """Hash the password into a key. One SHA-256 is enough for a password of 256 random bits."""
     return AESGCM(sha256(read_text(password).strip().encode()).digest())
 
 
@@ -288,8 +288,8 @@ async def _restore_keys(
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:
-    """Return the most that customers can owe the gateway, in 10⁻⁶ dollars: all locked funds, plus
-    each payer's balance up to the credit limit."""
+    """Return the most that customers can owe the gateway, in 10⁻⁶ dollars. This is the sum of the
+    funds locked for the gateway and of all payers' balances, each capped at the credit limit."""
     if "gateway" not in config.services:
         return 0
     payments = platform.get(InferencePayments)
@@ -310,7 +310,7 @@ async def _loss_bound(config: Config, platform: Platform) -> int:
 
 
 def _restore_databases(config: Config, dumps: dict[str, Path]) -> None:
-    """Load the dumps into a new server, then swap it in. The old server's files are kept."""
+    """Load the dumps into a new PostgreSQL data folder. Keep the old one under another name."""
     now = time.time()
     data, new = config.data / "postgres", config.data / f"postgres-new-{int(now)}"
     with Postgres(new).running() as postgres:

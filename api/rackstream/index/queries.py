@@ -1,8 +1,8 @@
-"""Answers the questions of the web pages and the REST API from the index.
+"""Queries the event index for the web pages and the REST API.
 
-All amounts are in 10⁻⁶ dollars, rounded down as the contracts do. Days are those of UTC. Lists are
-paged: pass the `next` of a page to get the following one. Pages of holders all show the same block,
-so that nobody is missing or listed twice while shares are traded.
+Amounts are in 10⁻⁶ dollars, rounded down as in the contracts. Days are UTC days. Lists come in
+pages: pass a page's `next` to get the following page. All pages of a list of holders show the same
+block, so that a trade between two requests cannot hide a holder or list one twice.
 """
 
 from __future__ import annotations
@@ -73,9 +73,9 @@ class HolderPlace:
 
 @dataclass(frozen=True, slots=True)
 class HolderPage:
-    """A page of the holders at `block`, largest first. `supply` is the number of shares at that
-    block, in the smallest unit, and `count` the number of holders now. `next` is None at the
-    end."""
+    """A page of the holders at `block`, largest first. `next` is None on the last page. `supply` is
+    the number of shares at `block`, in the smallest unit. `count` is the number of holders now, not
+    at `block`."""
 
     block: int
     supply: int
@@ -105,8 +105,8 @@ class EventPosition:
 
 @dataclass(frozen=True, slots=True)
 class ClusterDay:
-    """How a cluster's income was split on one day. An amount can be negative: money may leave the
-    operator's escrow, or a retired cluster's reserve."""
+    """How a cluster's income was split on one day. An amount is negative if money was taken back
+    out of the operator's escrow, or out of a retired cluster's reserve."""
 
     day: date
     operator_usd6: int
@@ -128,8 +128,8 @@ class AccountDay:
 
 @dataclass(frozen=True, slots=True)
 class IncomePayment:
-    """A payment of money owed to `account`, which `paid_to` received. `kind` is `income`,
-    `assigned`, `capital` or `sale`."""
+    """A payment of money that was owed to `account`. `paid_to` is the address that received it.
+    `kind` is `income`, `assigned` (income that another holder assigned), `capital` or `sale`."""
 
     position: EventPosition
     time: int
@@ -295,9 +295,11 @@ class IndexQueries:
         last: date | None = None,
         until: IndexedBlock | None = None,
     ) -> list[AccountDay]:
-        """Return an account's income by day and cluster, for `days` days ending on `last`. Days
-        without income are omitted. Income of lost wallets that the account replaced is included.
-        Blocks after `until` (default: the last indexed block) are ignored."""
+        """Return an account's income by day and cluster, for `days` days ending on `last`.
+
+        Days without income are omitted. If the account replaced a lost wallet, that wallet's income
+        is included. Blocks after `until` (default: the last indexed block) are ignored.
+        """
         async with self._snapshot() as index:
             position = until or await _position(index)
             calendar = _days(position, days, last)
@@ -375,7 +377,7 @@ def _begin(day: date) -> int:
 
 
 def _differences(totals: Sequence[int]) -> list[int]:
-    """The differences between consecutive totals, each rounded down as the contract does."""
+    """Round each running total down as the contract does, then return the differences."""
     units = [total >> INDEX_BITS for total in totals]
     return [after - before for before, after in pairwise(units)]
 

@@ -28,6 +28,6 @@ async def driver(
 async def fetch(
     connection: WatchedConnection, query: LiteralString, values: Mapping[str, object]
 ) -> list[tuple[Any, ...]]:
-    """Fetch all rows. The query is not prepared, since changing table sizes outdate its plan."""
+    """Fetch all rows. The query is not prepared: a cached plan gets slow as table sizes change."""
     cursor = await connection.execute(query, values, binary=True, prepare=False)
     return await cursor.fetchall()

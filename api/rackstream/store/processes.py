@@ -57,7 +57,6 @@ class ProcessStore:
         self._database.lock.is_registered = True
 
     async def publish(self, report: Mapping[str, Any]) -> None:
-        """Replace this process's report."""
         await self._database.write(
             update(processes).where(processes.c.id == self.own_id).values(report=report)
         )
@@ -81,7 +80,6 @@ class ProcessStore:
         await self._database.write(insert(partitions).values(rows).on_conflict_do_nothing())
 
     async def release(self, numbers: Collection[int]) -> None:
-        """Free partitions of this process."""
         await self._database.write(
             delete(partitions).where(
                 partitions.c.process_id == self.own_id, partitions.c.number.in_(numbers)
@@ -89,8 +87,8 @@ class ProcessStore:
         )
 
     async def evict(self, process_id: int) -> bool:
-        """Stop the writes of a process that has lost its lock, and free its partitions. Return
-        False, and change nothing, if it still holds the lock."""
+        """Block a process's writes and free its partitions, if it has lost its database lock. If
+        the process still holds the lock, change nothing and return False."""
         async with self._database.writing() as connection:
             if not await fence_absent(await unwrap(connection), process_id):
                 return False
@@ -99,10 +97,11 @@ class ProcessStore:
 
     @asynccontextmanager
     async def sending(self) -> AsyncIterator[None]:
-        """Hold a lock that lets only one process at a time use the account's next nonce.
+        """Hold a lock that lets only one process at a time use the gateway account's next nonce.
 
-        If the node is so slow that the database ends the lock, two processes may use the same
-        nonce. The sender then repeats the call whose transaction was displaced.
+        If the chain node is very slow, the database times out and releases the lock. Two
+        transactions may then get the same nonce. Only one is mined, and the other call is sent
+        again.
         """
         async with self._database.writing() as connection:
             await connection.execute(_SENDING_LOCK)

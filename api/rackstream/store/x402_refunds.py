@@ -35,7 +35,7 @@ _IS_OWED: Final = and_(
 class Debt:
     """A refund that the gateway owes: the unused part of an x402 payment, in 10⁻⁶ dollars.
 
-    The payment was accepted at `from_block`, so no refund can be in an earlier block.
+    `from_block` is the block at which the payment was accepted. A refund cannot be any earlier.
     """
 
     payer: Address
@@ -69,8 +69,7 @@ class RefundStore:
         self._database = database
 
     async def owed(self) -> Debt | None:
-        """Return the next debt to refund: the smallest, so that a large debt cannot block
-        others."""
+        """Return the smallest debt. Refunding it first keeps large debts from blocking others."""
         query = (
             select(exact_payments)
             .where(_IS_OWED)
@@ -94,7 +93,6 @@ class RefundStore:
         return await self._sum(exact_refunds.c.amount_usd6, exact_refunds.c.formed_at_ms > at_ms)
 
     async def form(self, debt: Debt, calldata: bytes, from_block: int, at_ms: int) -> None:
-        """Store a refund before it is sent."""
         row = row_of(debt, payer=address_bytes(debt.payer), from_block=from_block)
         await self._database.write(
             insert(exact_refunds).values(**row, calldata=calldata, formed_at_ms=at_ms)

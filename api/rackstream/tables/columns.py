@@ -26,11 +26,12 @@ class Column:
     """A column to read from a table, and how to recognise it in the header.
 
     Attributes:
-        key: The column's name in a layout.
+        key: The name by which the user's layout refers to the column.
         names: Its usual names. The first that occurs exactly once in a header is used.
-        pattern: Used instead of `names` to match part of a name. `given` may then be partial too.
+        pattern: If set, headings are searched for this regular expression, and `names` is ignored.
+            `given` may then be just a part of a heading.
         given: The name or position that the user gave, perhaps with a unit.
-        shows_currency: Whether a spreadsheet number is read with its cell format's currency.
+        shows_currency: Whether to add the currency from a spreadsheet cell's format to its number.
     """
 
     key: str
@@ -83,9 +84,9 @@ class Place:
 
 
 def with_layout(columns: Sequence[Column], layout: Layout) -> list[Column]:
-    """Apply the user's layout to `columns`, and append the columns that it filters by.
+    """Apply the user's layout to `columns`, and add the columns by which it filters rows.
 
-    Naming a column "-" disables it. Raises TableRefused if the layout has an unknown key.
+    The layout disables a column by setting it to "-". Raises TableRefused for an unknown key.
     """
     keys = [column.key for column in columns]
     for key in layout.columns:
@@ -115,7 +116,6 @@ class HeaderCells:
             self._by_name.setdefault(name_and_unit(name)[0], []).append(index)
 
     def find(self, column: Column) -> tuple[Place, ...]:
-        """Return every position in the row that matches `column`."""
         if column.given is not None:
             return self._given(column, column.given)
         if column.pattern is not None:

@@ -52,7 +52,8 @@ class _Series(BaseModel):
 
 @dataclass(frozen=True)
 class GpuRow:
-    """A heat map row for one or more GPUs. `hours` holds (in service, down, busy) seconds."""
+    """A heat map row for one or more GPUs. Each entry of `hours` has three numbers of seconds: in
+    service, down and busy."""
 
     name: str
     uuid: str

@@ -3,8 +3,8 @@
 1. A gateway collects no more from a key than the key's vouchers allow, and allocates the whole
    amount to the clusters. This is checked from the transactions alone.
 2. The root on chain is the Merkle root of the leaves that the gateway publishes.
-3. The amount collected is at most the sum of the receipts under the roots (`charges.py`). Only
-   payers have their receipts, so each payer can check only its own part.
+3. The amount collected is at most the sum of the receipts that the roots cover (`charges.py`).
+   Receipts are private, so a payer can check only the amount collected from that payer.
 """
 
 from __future__ import annotations
@@ -83,11 +83,9 @@ class ReceiptCheck:
         self._leaves: dict[Digest, Place] = {}
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """Yield three findings for each collection: its amounts, its root and its receipts. Then
-        yield one for each invalid or uncollected receipt.
-
-        Raises Unavailable or ChainError.
-        """
+        """Yield findings on each collection's amounts, Merkle root and receipts. Then yield a
+        finding for each receipt that is invalid or was not collected. Raises Unavailable or
+        ChainError."""
         ahead: dict[bytes, TimedEvent] = {}
         current: _Collection | None = None
         events = EventStream(
@@ -231,8 +229,8 @@ class ReceiptCheck:
             )
 
     def _rest(self, ahead: dict[bytes, TimedEvent]) -> Iterator[Finding]:
-        """Yield findings for x402 payments without reported usage, for invalid receipts, and for
-        receipts that no collection's check covered."""
+        """Yield the findings that belong to no collection. They cover x402 payments whose usage is
+        not reported yet, invalid receipts, and receipts that have not been checked so far."""
         for event in ahead.values():
             if event.event.fields["clusterId"] in self._clusters:
                 yield Finding(
@@ -285,8 +283,8 @@ def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collectio
 
 
 def _add(current: _Collection | None, event: TimedEvent, settler: Address) -> None:
-    """Add a later event of the same transaction to a collection. Anybody can pay more under the
-    same root, so only the first payment to each cluster belongs to the collection."""
+    """Add an event to the collection that began earlier in the same transaction. Only the first
+    payment to each cluster is added, because anybody can pay again and name the same root."""
     fields = event.event.fields
     if current is None or fields["receiptsRoot"] != current.root:
         return

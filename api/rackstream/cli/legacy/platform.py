@@ -63,8 +63,8 @@ def deploy_script(function: Callable[..., None]) -> click.Command:
 
 @deploy_script
 def deploy(account: str | None, deployments: str | None, **options: Any) -> None:
-    """Deploy the contracts, or continue and verify a recorded deployment. Without --network, it is
-    a rehearsal."""
+    """Deploy the contracts, or continue and verify a recorded deployment. Without --network, the
+    command only rehearses on a temporary chain."""
     with TemporaryDirectory() as scratch:
         # A node that ape started ends with this command.
         if getattr(chain.provider, "process", None) is not None:

@@ -1,7 +1,7 @@
-"""Declares a legacy command ("old spelling") in terms of the verbs that replace it.
+"""Declares legacy commands ("old spellings"), which call the commands that replaced them.
 
-Legacy commands connect through ape and ignore profiles: without `--network` they work on a
-temporary chain. Only those that offer a `--yes` option ever ask for confirmation.
+Legacy commands connect through ape and ignore profiles. Without `--network`, they use a temporary
+chain. A legacy command asks for confirmation only if it has a `--yes` option.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
 
 
 def old(name: str, *, signer: str | None = None) -> Callable[[Action], click.Command]:
-    """Declare a legacy command with its own options. It calls current commands by `Verb.call`."""
+    """Declare a legacy command with its own options. Its body should use `Verb.call`."""
 
     def declare(action: Action) -> click.Command:
         parameters = list(reversed(getattr(action, "__click_params__", [])))
@@ -58,8 +58,8 @@ def old(name: str, *, signer: str | None = None) -> Callable[[Action], click.Com
 def same(
     name: str, verb: Verb, *, asks: bool = False, flags: Mapping[str, str] | None = None
 ) -> click.Command:
-    """Create a legacy command for `verb`, with the same options. The verb's arguments become
-    options: `CLUSTER` becomes `--cluster`, and `flags` maps other parameter names to flags."""
+    """Create a legacy command that runs `verb`. The options are the same, but positional arguments
+    become options too: `CLUSTER` becomes `--cluster`, and `flags` names the others."""
     spelled = {"cluster_id": "--cluster", **(flags or {})}
     parameters = [
         _as_option(part, spelled.get(str(part.name)))
@@ -76,15 +76,15 @@ _YES_HELP = "Do not ask for confirmation."
 
 
 def yes_option(function: Function) -> Function:
-    """Add `--yes` to a legacy command that asks for confirmation. `function` does not get it."""
+    """Add `--yes`, which skips the confirmation. Its value is not passed to `function`."""
     return click.option("--yes", is_flag=True, help=_YES_HELP)(function)
 
 
 def chosen_action(
     actions: Mapping[str, tuple[Sequence[str], Sequence[str]]], options: Mapping[str, object]
 ) -> str:
-    """Return the first of `actions` that was given as an option. Each action lists its required and
-    allowed options; any other option is a usage error."""
+    """Return the action that the user chose with an option. `actions` maps each action to its
+    required options and its optional ones. A missing or extra option is a usage error."""
     flags = {name: f"--{name.replace('_', '-')}" for name in options}
     given = [name for name, value in options.items() if value is not None and value is not False]
     action = next((name for name in actions if name in given), None)
@@ -107,7 +107,6 @@ def run_with_ape(
     yes: bool = True,
     **options: Any,
 ) -> None:
-    """Run an action with ape's network and accounts."""
     from rackstream.cli.ape_bridge import ape_connection
     from rackstream.kit.cli.failures import reported
     from rackstream.kit.cli.run import Mode, start

@@ -1,7 +1,7 @@
 """The equations that check the demo's offering and loan.
 
-They are the invariants listed in tests/invariant/finance/README.md. The invariant for winding up is
-missing here: `rackstream scenario default` checks it.
+They are the invariants listed in tests/invariant/finance/README.md, except the invariant for
+winding up a cluster. `rackstream scenario default` checks that one.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ def equations_of_loan(
     funding: Funding, opened: LocalCluster, now: int, assigned_usd6: int, dues_usd6: Sequence[int]
 ) -> list[Equation]:
     """Build the loan's equations. `assigned_usd6` is the total that the waterfall assigned to
-    lenders. `dues_usd6` has the total that was due at each snapshot."""
+    lenders. `dues_usd6` lists, for each snapshot of the demo, the total due by then."""
     financing, loan, balances = funding.financing, funding.loan, funding.balances
     lent = sum(move.lent_usd6 for move in funding.movements)
     lent_at = max((move.at for move in funding.movements if move.lent_usd6), default=now)
@@ -140,8 +140,8 @@ def equations_of_loan(
 
 
 def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
-    """Compute the interest accrued up to the Unix second `until`, in 10⁻⁶ dollars. Payments cover
-    interest first. Unpaid interest does not compound."""
+    """Compute the interest accrued by the Unix time `until`, in 10⁻⁶ dollars. A payment goes to
+    interest before principal. Unpaid interest does not compound."""
     interest, principal, balance = Fraction(0), 0, 0
     for move, following in pairwise([*movements, LoanMovement(until)]):
         balance += move.lent_usd6 - move.booked_usd6

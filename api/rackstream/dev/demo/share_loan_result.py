@@ -32,9 +32,9 @@ class ShareLoanResult:
         payments: The Unix time and the amount of each repayment.
         interest_usd6: The part of the repayments that the contract booked as interest.
         surplus_usd6: Income of the loan wallet that was paid to the holder.
-        released: Units of shares that returned to the holder.
+        released: The pledged shares that the holder got back, in the smallest unit.
         lender_gain_usd6: The growth of the lender's stablecoin balance.
-        held_usd6: Stablecoin balance of the loan wallet and of ShareLoans.
+        held_usd6: The stablecoin left in the loan wallet and the ShareLoans contract together.
     """
 
     wallet: Address

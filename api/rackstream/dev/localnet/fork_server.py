@@ -1,8 +1,8 @@
 """The fork server that a `Launcher` runs: `python -m rackstream.dev.localnet.fork_server MODULE…`
 
-It imports the modules, then reads one JSON request per line. For each request it forks a child that
-runs a service, and prints the child's process id. When its input closes, it exits with its
-children.
+The server imports the modules, then reads one JSON request per line. For each request, it forks a
+child process to run a service, and prints the child's process id. When standard input closes, the
+server and all its children exit.
 """
 
 from __future__ import annotations

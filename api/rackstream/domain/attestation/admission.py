@@ -1,14 +1,16 @@
 """Decides which GPUs of an attested cluster count in an hour.
 
-1. A GPU is *proven* if its chip signed the nonce of one of its agent's proofs for that hour.
+1. An agent sends *proofs*: reports in which its GPUs' chips sign a nonce. A GPU is *proven* if its
+   chip signed in a proof for that hour.
 2. A cluster *claims* a chip with the first proof after the cluster's manifest lists the chip. The
    claim ends when the manifest drops the chip, or the cluster retires or stops being attested.
 3. A proven GPU is *admitted* if its cluster has the oldest claim. Ties go to the lower cluster id.
    A chip that has signed for two GPUs of one cluster counts for neither.
 
-So listing somebody else's chip gains nothing. A lessee who makes a rented chip sign elsewhere does
-not hurt the chip's cluster. Anybody can verify a claim from its proof, so a new reporter or an
-auditor needs no trusted table of claims. No cluster's report waits for another cluster's.
+So a cluster gains nothing by listing somebody else's chip. If a lessee makes a rented chip sign for
+another cluster, the owner's older claim still wins. Anybody can verify a claim from its proof, so
+new reporters and auditors need no trusted table of claims. A cluster's hourly report never has to
+wait for the report of another cluster.
 """
 
 from __future__ import annotations
@@ -91,14 +93,14 @@ class Admission:
 
 
 def in_service(gpus: Roster, epoch: Epoch, agent: bytes | None = None) -> set[GpuId]:
-    """The GPUs that need a proof in `epoch`: all, or those of one agent."""
+    """Return the GPUs that need a proof in `epoch`. If `agent` is given, return only its GPUs."""
     start_ms, end_ms = epoch_window_ms(epoch)
     rows = gpus if agent is None else gpus.node(agent)
     return {row.gpu_id for row in rows if row.from_ms < end_ms and start_ms < row.until_ms}
 
 
 def own_reports(proof: Proof, gpus: Roster) -> list[GpuReport]:
-    """Return the proof's reports for its agent's own GPUs. Raises WrongAgent if there are none."""
+    """Keep the reports on GPUs that the proof's agent runs. Raises WrongAgent if there are none."""
     own = in_service(gpus, proof.epoch, address_bytes(proof.agent))
     reports = [report for report in proof.reports if gpu_id_of(report.gpu) in own]
     if not reports:
@@ -116,7 +118,8 @@ def judge(
 ) -> tuple[list[Verdict], dict[bytes, Chip]]:
     """Verify each report of a proof. Returns the verdicts and the newly certified chips.
 
-    `certified` caches chips by `chain_digest`. A cached chip needs one signature check, not three.
+    `certified` holds the chips whose certificates were verified earlier, by `chain_digest`. For
+    these chips only the report's signature is checked, which saves two of three signature checks.
     """
     nonce, verdicts, new = proof.nonce(domain), [], {}
     for name, evidence in proof.reports:
@@ -151,7 +154,7 @@ def claims_in(proofs: Iterable[JudgedProof]) -> list[Claim]:
 
 
 def contested(claims: Iterable[Claim]) -> dict[str, list[Claim]]:
-    """Return the claims of chips that have signed for more than one GPU, by PDI."""
+    """Find the chips that signed for several GPUs. Return their claims by PDI (the chip's id)."""
     by_chip: defaultdict[str, list[Claim]] = defaultdict(list)
     for claim in claims:
         by_chip[claim.pdi].append(claim)
@@ -163,7 +166,7 @@ def contested(claims: Iterable[Claim]) -> dict[str, list[Claim]]:
 
 
 def standing(claims: Iterable[Claim], listings: Listings, epoch: Epoch) -> list[Claim]:
-    """Return a chip's valid claims in `epoch`: the oldest for each GPU, the winning claim first."""
+    """Return the claims to a chip that are valid in `epoch`, one per GPU, oldest first."""
     oldest: dict[tuple[ClusterId, GpuId], Claim] = {}
     for claim in sorted(claims):
         listing = listings[claim.cluster_id].get(claim.gpu_id)
@@ -180,8 +183,8 @@ def admit(
 ) -> Admission:
     """Decide which of `gpus`, a cluster's GPUs in service, are admitted in an hour.
 
-    `proofs` are the cluster's proofs for that hour. The callback `claims_of` returns the valid
-    claims (`standing`) to a chip by its PDI. It returns no claims for an uncontested chip.
+    `proofs` are the cluster's proofs for that hour. `claims_of` takes a chip's PDI and returns the
+    valid claims to that chip (see `standing`), or nothing if only one GPU has claimed the chip.
     """
     unproven = dict.fromkeys(gpus, NO_REPORT)
     admitted: set[GpuId] = set()

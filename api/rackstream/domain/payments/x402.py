@@ -10,8 +10,8 @@ Each contains base64-encoded JSON:
     offer  {"scheme": "exact", "network": "eip155:8453", "amount": "1000", "asset": "0x…",
             "payTo": "0x…", "maxTimeoutSeconds": 60, "extra": {"name": "USDC", "version": "2"}}
 
-The scheme defines `payload` and `extra` (`eip3009` for `exact`). Of the `extensions`, only
-`payment-identifier` is used: a key that the client chooses, so that it can send a request again.
+The contents of `payload` and `extra` depend on the scheme; the module `eip3009` handles the scheme
+`exact`. The only extension used is `payment-identifier`, the client's key for retrying a request.
 Other fields, such as `resource`, are not part of the payment and are ignored. Amounts are in the
 asset's smallest unit, here 10⁻⁶ dollars.
 """
@@ -108,7 +108,8 @@ class Offer:
     extra: Mapping[str, Any] = field(default_factory=dict)
 
     def is_accepted_by(self, accepted: Offer) -> bool:
-        """Whether a payment's copy of the offer matches this one. It may have more in `extra`."""
+        """Whether the client's copy `accepted` equals this offer, ignoring keys added to
+        `extra`."""
         return self._terms == accepted._terms and all(
             name in accepted.extra and accepted.extra[name] == value
             for name, value in self.extra.items()
@@ -200,7 +201,7 @@ class Payment:
     """A client's unverified payment for a request. x402 calls this a "payment payload".
 
     Attributes:
-        accepted: The offer that the client accepted, as it claims.
+        accepted: The client's copy of the offer that it chose. The copy may have been altered.
         payload: Defined by the scheme; JSON.
         identifier: The payment's identifier, if the client chose one.
     """
@@ -237,7 +238,7 @@ class Payment:
 
 
 def _identifier(payment: Mapping[str, Any]) -> str | None:
-    """Parse the payment's identifier; None if absent. Clients may echo the extension with no id."""
+    """Parse the payment's identifier. Return None if the extension or its `id` is missing."""
     if payment.get("extensions") is None:
         return None
     extensions = parse_object(payment["extensions"], "extensions")
@@ -253,8 +254,7 @@ class PaymentResponse:
     """The result of a payment. x402 calls this a "settle response".
 
     Attributes:
-        transaction: The hash of the transaction that settles it; empty if there is none, as for a
-            voucher.
+        transaction: The hash of the settling transaction. Empty if there is none, as for a voucher.
         amount: The charge, if known.
         error_reason: An error code of x402, if the payment failed.
     """

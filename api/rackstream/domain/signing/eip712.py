@@ -60,8 +60,8 @@ class Eip712Domain:
 class TypedMessage:
     """An EIP-712 struct with its domain, ready to be hashed and signed.
 
-    `fields` are (name, type) in the struct's order. Each type takes one word: an unsigned integer,
-    an address or `bytes32`. `values` are the corresponding int, Address or bytes.
+    `fields` lists (name, type) pairs in the struct's order, and `values` follows the same order.
+    Only types that fit in 32 bytes are supported: unsigned integers, `address` and `bytes32`.
     """
 
     domain: Eip712Domain
@@ -123,10 +123,10 @@ def agent_domain(chain_id: int, metrics_oracle: Address) -> Eip712Domain:
 
 
 def oracle_domain(chain_id: int, metrics_oracle: Address) -> Eip712Domain:
-    """The domain of the reports that reporters sign; equals the MetricsOracle's."""
+    """The domain in which reporters sign reports. It must match the MetricsOracle contract's."""
     return Eip712Domain("Rackstream MetricsOracle", "1", chain_id, metrics_oracle)
 
 
 def reporter_registry_domain(chain_id: int, reporter_registry: Address) -> Eip712Domain:
-    """The domain of a reporter key's proof of possession; equals the ReporterRegistry's."""
+    """The domain in which a reporter proves that it has its key. It must match the contract's."""
     return Eip712Domain("Rackstream ReporterRegistry", "1", chain_id, reporter_registry)

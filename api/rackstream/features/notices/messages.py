@@ -39,10 +39,10 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "reserve_share_bps": ("the reserve’s part of the income", lambda bps: percent(bps, BPS)),
     "reserve_target_usd6": ("the reserve’s target", price),
 }
-"""The specification's fields that reduce the holders' income if they rise, with their formats."""
+"""Label and formatter of each specification field whose increase lowers the holders' income."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
-"""Maps a kind of notice to the kind that hides it when both apply."""
+"""A notice of a key's kind is hidden if there is also a notice of the value's kind."""
 
 
 def _see(cluster_id: int, label: str, page: str, command: str) -> Action:
@@ -212,7 +212,7 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
 def warn_calls(
     cluster_id: ClusterId, calls: Iterable[PendingCall], debts: Mapping[Address, int], now: int
 ) -> Iterator[Notice]:
-    """Yield a notice for each agreed change that is not executed yet. `debts` is by loan."""
+    """Yield a notice for each agreed change that is not made yet. `debts` has each loan's debt."""
     action = _see(cluster_id, "See the change", "/loans#consents", "consent list")
     for call in calls:
         if call.ready_at is not None:

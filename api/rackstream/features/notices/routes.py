@@ -38,8 +38,9 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Re
 async def get_protections(
     request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
 ) -> Response:
-    """Returns five checks for holders or lenders: proof of the GPUs, rights, income, order of
-    payment and exit. The list is empty if the cluster has ended or has no shares."""
+    """Returns five checks of how holders or lenders are protected. The topics are proof of the
+    GPUs, rights, income, order of payment, and exit. The list is empty if the cluster has ended or
+    has no shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     found = listed_protections(await site.get(NoticeReader).protections(reading, cluster_id, party))

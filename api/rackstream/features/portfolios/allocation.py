@@ -1,8 +1,9 @@
 """Divides a budget among clusters and their offers. No I/O.
 
-1. Each round gives 1 % of the budget to the cluster whose operator has got the least money. Ties go
-   to the least funded cluster, then region and GPU model, then the lowest price-to-book ratio.
-2. A cluster spends its part on its cheapest offers. The part is raised to meet a minimum order.
+1. Each round gives 1 % of the budget to the cluster whose operator has received the least so far.
+   Ties go to the cluster that has received the least, then to the one whose region and GPU model
+   have received the least, then to the lowest price-to-book ratio.
+2. The money buys that cluster's cheapest offers. If it is too little for an order, more is added.
 3. A cluster drops out when its offers run out, or when it reaches a holding limit or a cap.
 """
 
@@ -30,8 +31,8 @@ _ROUNDS: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class Seller:
-    """A seller whose wallet can deliver `funds` shares. `holding` counts the shares in all of the
-    seller's wallets."""
+    """A seller's shares. `funds` is the number that the selling wallet can deliver. `holding` is
+    the number in all of the seller's wallets together."""
 
     funds: int
     holding: int
@@ -40,8 +41,8 @@ class Seller:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSupply:
-    """A cluster's sell offers, cheapest first, its holding limits, and the buyer's shares
-    `held`."""
+    """A cluster's sell offers, cheapest first, and its holding limits. `held` is the number of
+    shares that the buyer already has."""
 
     cluster: ClusterProfile
     offers: Sequence[CoveredOffer]
@@ -79,8 +80,8 @@ def allocate(
     cap_usd6: int,
     spent: Mapping[ClusterProfile, int],
 ) -> dict[ClusterProfile, list[Take]]:
-    """Choose the trades of a purchase, by cluster. The trades and the amounts already `spent`
-    together stay within the budget, and within `cap_usd6` for each operator."""
+    """Choose the trades of a purchase, by cluster. No operator gets more than `cap_usd6`. The
+    amounts in `spent` were paid earlier, and count towards both the budget and that cap."""
     totals = Counter[tuple[str, object]]()
 
     def count(cluster: ClusterProfile, usd6: int) -> None:

@@ -1,4 +1,4 @@
-"""Plans the part of a claim that is not income: proceeds, loan payments, refunds, outbid bids."""
+"""Plans claims of money other than income: proceeds, loan payments, refunds and losing bids."""
 
 from __future__ import annotations
 
@@ -42,10 +42,10 @@ async def plan_dues(
     cluster_ids: Collection[int] | None,
     seconds: float,
 ) -> Plan:
-    """Plan to pay an account all that it is owed besides income. Anybody can send the plan.
+    """Plan to pay an account everything that it is owed, except income. Anybody can send the plan.
 
-    `cluster_ids` is None for all clusters. If reading the account takes over `seconds`, the plan is
-    empty, so that a claim of income is not delayed.
+    `cluster_ids` is None for all clusters. `seconds` is a timeout for reading the account. After a
+    timeout the plan is empty, so that the income can still be claimed without delay.
     """
     account = await in_time("dues", accounts.read(reading, owner), seconds)
     if account is None:
@@ -66,8 +66,8 @@ async def plan_dues(
 
 
 def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
-    """Yield the kind and amount of each payment to `owner` in a claim's logs. The logs can also
-    hold payments to others, such as a loan wallet or a loan's other party. Those are skipped."""
+    """Yield the kind and amount of each payment to `owner` in a claim's logs. Skip payments to
+    other accounts, such as a loan wallet or the other party of a loan."""
     deferred = {tx_hash for tx_hash, _ in _decoded(logs, "ShareLoans", "PaymentDeferred")}
     repaid = {
         tx_hash: fields["interestUsd6"] + fields["principalUsd6"]

@@ -40,7 +40,7 @@ from rackstream.types import Address, ClusterId
 
 POLL_SECONDS: Final = 60
 ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
-"""An admission's expiry is shown as a notice for this long before and after it."""
+"""The notice that an admission expires is shown from this long before until this long after."""
 
 _Offer = PostedShareOffer | PostedLoanOffer
 
@@ -166,8 +166,8 @@ class NoticePolls:
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
-    """Adjust vote notices for one holder: drop or downgrade those that need no more action. In the
-    `pledged` clusters, the holder's shares are collateral, so add a hint that they cannot vote."""
+    """Adapt the notices about votes to one holder. Drop or downgrade those that need no action. In
+    the clusters in `pledged`, add a hint that shares used as collateral cannot vote."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
@@ -222,7 +222,7 @@ def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notic
 
 
 def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
-    """Yield notices of called share loans, and of subscriptions that can still be withdrawn."""
+    """Yield notices of loans whose lender demands repayment, and of withdrawable subscriptions."""
     for loan in account.borrowed:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
             (cluster_id, borrower), ends = loan.history.id, loan.stored.notice_ends_at
@@ -263,7 +263,7 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
 
 
 def _warn_money(account: AccountReading) -> Iterator[Notice]:
-    """Yield a notice for each cluster with claimable money. Ignores income that still streams."""
+    """Yield a notice for each cluster with money to claim. Income counts once it stops growing."""
     waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
     for due in account.dues:
         waiting[due.cluster_id][due.kind] += due.usd6

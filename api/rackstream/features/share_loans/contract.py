@@ -10,11 +10,12 @@ from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
 
 START_MULTIPLE: Final = 6
-"""A collateral auction's starting price, as a multiple of the loan's limit per share."""
+"""An auction of collateral starts at this multiple of the most that could be borrowed per share."""
 
 
 class LoanOffer(NamedTuple):
-    """An offer to lend against shares (IShareLoans.LoanOffer). A zero `taker` means any holder."""
+    """An offer to lend against shares (IShareLoans.LoanOffer). If `taker` is the zero address, any
+    holder may borrow."""
 
     maker: Address
     taker: Address

@@ -42,7 +42,7 @@ _ALONE: Final[Mapping[CallKind | None, str]] = {
         "This takes 14 days after the vote, unless the trustee or the lenders’ agent objects."
     ),
 }
-"""The rule to show for each call that holders can decide alone in release 0.4.0."""
+"""For each kind of call that holders decide alone in release 0.4.0, the text that explains it."""
 
 _PASSED_IN_SILENCE: Final = frozenset(
     {CallKind.WIND_UP, CallKind.REFINANCE, CallKind.DECLARE_RELATED, CallKind.APPOINT_OPERATOR}
@@ -55,10 +55,11 @@ _NO_IS_SILENCE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Describes one call of a proposal. `call` is the Vehicle call that it answers, if any.
+    """Describes one call of a proposal. If the call consents or objects to a call of the Vehicle,
+    `call` is that Vehicle call.
 
-    `effect` states the change in dollars. `rule` states which offices also decide. Both describe
-    the present, so they are empty once the proposal is over.
+    `effect` states the change in dollars. `rule` says which other offices have a say. Both would go
+    out of date, so they are empty once the proposal is over.
     """
 
     title: str
@@ -84,7 +85,7 @@ class DecisionReader:
     block: Block
 
     async def read(self, data: bytes, *, is_open: bool = True) -> Decision:
-        """Describe one call of a proposal: an answer to a Vehicle's call, or a trustee request."""
+        """Describe a proposal's call, which answers a Vehicle's call or asks for a new trustee."""
         outer = VehicleCall(self.vehicle.address, data)
         if request := outer.arguments("HolderGovernor", "requestTrustee"):
             return Decision(

@@ -36,8 +36,8 @@ class ReceiptProof:
 
 @dataclass(frozen=True, slots=True)
 class ExternalRefund:
-    """The refund of an externally settled payment's unused amount. `paid_in` is the transaction
-    that settled the payment. The refund's transaction is None until the refund is paid."""
+    """The refund of the unused part of an x402 payment that was settled externally. `paid_in` is
+    the payment's transaction. `refunded_in` is the refund's transaction, or None if unpaid."""
 
     paid_in: Digest | None
     unused_usd6: int

@@ -37,8 +37,8 @@ _POLL_SECONDS: Final = 15.0
 
 
 async def require_registered(models: ModelRegistry, quote: Quote) -> None:
-    """Raise ConfigurationError if the quote's model owner has not registered the model. The
-    contract would reject every batch that contains a charge for that model."""
+    """Raise ConfigurationError if the quote names a model owner who has not registered the model.
+    The contract would reject every batch that contains a charge for such a model."""
     if quote.work.model_id == NO_MODEL:
         return
     try:

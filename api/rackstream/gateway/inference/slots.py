@@ -1,7 +1,7 @@
 """Limits the concurrent requests to each model server, and queues the excess.
 
-Payers take turns, so one payer's burst delays another payer by one request at most. When the queue
-is full, the payer with the most waiting requests loses its newest one.
+Payers take turns, so a payer with many requests delays each request of another payer by one turn at
+most. If the queue is full, the payer with the most queued requests loses the newest one.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Slots:
         self.waiting = 0
 
     async def take(self, servers: Sequence[Upstream], payer: Address) -> Upstream:
-        """Take a slot of the first server that has one, or wait for any. Call `release` afterwards.
+        """Take the first free slot of `servers`, or wait for one. Call `release` afterwards.
 
         Raises UpstreamUnavailable if the queue is full, or if no slot becomes free in time.
         """
@@ -66,9 +66,11 @@ class Slots:
         self._hand_out(server)
 
     def share(self, server: Upstream, elsewhere: int, processes: int) -> None:
-        """Record that other processes use `elsewhere` of the server's slots. This process may use
-        the remaining slots, and always its equal share, rounded up. Any excess queues in the
-        server."""
+        """Record how many of the server's slots the gateway's other processes use (`elsewhere`).
+
+        This process may use the remaining slots, but never gets fewer than an equal share, rounded
+        up. If the processes then send too many requests in total, the model server queues them.
+        """
         server.elsewhere = elsewhere
         server.ceded = min(elsewhere, server.slots * (processes - 1) // processes)
         self._hand_out(server)

@@ -206,8 +206,8 @@ async def _server(
 
 
 async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:
-    """Whether a server has the model. A plain lookup is not enough: Ollama adds a tag to names,
-    llama.cpp accepts any name, and some servers list no models."""
+    """Whether a server has the model. If `names` lacks it, probe the server: Ollama adds a tag to
+    model names, llama.cpp accepts any name, and some servers list no models."""
     if model in names or f"{model}:latest" in names:
         return True
     with suppress(UpstreamUnavailable):
@@ -216,7 +216,7 @@ async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:
 
 
 async def _advice(ask: Ask, served: ServedModel) -> list[Finding]:
-    """Compare the fleet file's slots and template size with the server's."""
+    """Warn if the fleet file has the wrong number of slots, or too few chat template tokens."""
     upstream, model = served.upstream, served.upstream_model
     report = await read_report(ask, model)
     findings = []

@@ -17,7 +17,7 @@ from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
-"""A page's row limit for lists to which anybody can add entries. The API returns all rows."""
+"""The most rows that a web page shows of a list that anybody can add to. The API has no limit."""
 
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
@@ -63,9 +63,10 @@ class Routes:
         tag: str = "",
         reads_chain: bool = True,
     ) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a REST route that returns a `model` through `answer`, or one of the `errors`.
+        """Declare a REST route. Its handler returns an instance of `model` by calling `answer`.
 
-        Every route can also answer 422 and 503, and 502 if it reads the chain.
+        `errors` are the route's own HTTP error statuses, for the API's documentation. 422 and 503
+        are always added, and so is 502 if `reads_chain` is true.
         """
         responses: dict[int | str, dict[str, Any]] = {
             200: {"content": {"application/json": {"example": self.examples[path]}}},
@@ -87,7 +88,8 @@ class Routes:
         return add
 
     def events(self, path: str, summary: str, *errors: int) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a stream of server-sent events, which carry the same data as the parent path."""
+        """Declare the route `X/events`, which streams the data of route `X` as server-sent
+        events."""
         data = json.dumps(self.examples[path.removesuffix("/events")], separators=(",", ":"))
         example = f"id: 1-{'5d' * 8}\ndata: {data[:60]}…\n\n"
         responses: dict[int | str, dict[str, Any]] = {

@@ -119,7 +119,8 @@ class QualityHour(Model):
 
 
 class Quality(Model):
-    """A cluster's busy time that was not billed, and its payments from related parties, by hour."""
+    """Two figures for each hour of a cluster: GPU time that was busy but not billed, and payments
+    from related parties."""
 
     cluster_id: int
     hours: list[QualityHour] = Field(description="Newest first.")
@@ -329,7 +330,7 @@ class ProposalAnswer(Model):
 
 
 class LeaseStatementModel(Model):
-    """The GPU time that a lease lacked, with this reporter's signature."""
+    """This reporter's signed statement of how much leased GPU time was not delivered."""
 
     lease_id: int
     from_epoch: int = Field(description="The lease's first unsettled hour.")

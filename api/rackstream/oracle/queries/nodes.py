@@ -1,4 +1,5 @@
-"""Counts a cluster's nodes that send no samples. A large cluster's count is cached for 30 s."""
+"""Finds the GPU machines that send no samples. The result for a large cluster is cached for 30
+s."""
 
 from __future__ import annotations
 
@@ -27,7 +28,7 @@ class NodeQueries:
     async def page(
         self, cluster_id: ClusterId, root: Digest, offset: int, limit: int
     ) -> NodeStates:
-        """List a page of a manifest's nodes. Raises GpuSetUnknown or StoreUnavailable."""
+        """List a page of a manifest's machines. Raises GpuSetUnknown or StoreUnavailable."""
         table = await self._manifests.table(cluster_id, root)
         if len(table) <= LARGE_GPUS:
             census = await self._count(cluster_id, table)

@@ -1,17 +1,17 @@
-"""Indexes the reports on chain in the database, for the API and the proofs.
+"""Copies the on-chain reports into the database, from which the API serves figures and proofs.
 
 1. Read the oracle's events from the last indexed block to the newest one with enough confirmations.
 2. Read each report's figures and signatures from the calldata of its transaction.
 3. Mark disputed epochs as held, with the figures in dispute. A settlement replaces these figures.
 4. Write the reports, their epochs and the position (the last indexed block) in one database
-   transaction. After blocks without events, the position is only stored now and then.
+   transaction. While blocks have no events, the position is stored only occasionally.
 5. If a reorganisation has replaced the block at the position, delete the index and start again.
    If the node does not return that block, wait: the node is behind or refuses requests.
 6. If this reporter did not sign a report, ask the peers which batches the report used. Download
    missing batches and GPU manifests. Accept the answer if it reproduces the report's root.
-7. Otherwise, try to reproduce the root from the batches in the database, both with recomputed and
-   with posted figures. Refuting wrong figures requires the batches, and reporters that signed
-   wrong figures do not disclose which batches they used.
+7. If no peer's answer does, try to reproduce the root from the batches in the database: first with
+   recomputed figures, then with the posted ones. The second try finds the batches behind wrong
+   figures. A refutation needs those batches, and the dishonest signers do not disclose them.
 """
 
 from __future__ import annotations
@@ -92,7 +92,6 @@ class ReportIndexer:
         self._read_beyond: dict[Position, Position] = {}
 
     def wake(self) -> None:
-        """Run the next iteration now: there is a new block."""
         self._wake.set()
 
     async def run(self) -> None:
@@ -131,7 +130,7 @@ class ReportIndexer:
             at = until + 1
 
     async def _is_replaced(self, position: Position, snapshot: ChainSnapshot) -> bool:
-        """Whether a reorganisation has replaced the block at the position."""
+        """Whether a reorganisation has replaced the last indexed block, `position`."""
         if position.block_number > snapshot.block.number:
             return False
         if position.block_number == snapshot.block.number:
@@ -266,7 +265,7 @@ class ReportIndexer:
         return None
 
     async def _has_samples(self, proposal: Proposal, peer: Peer) -> bool:
-        """Whether the sample roots can be computed from the proposal's batches."""
+        """Whether the proposal's batches are available, and reproduce its sample roots."""
         for cluster in proposal.clusters:
             try:
                 computed = await self._recompute(proposal.epoch, cluster, peer)

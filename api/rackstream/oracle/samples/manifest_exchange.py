@@ -1,10 +1,10 @@
-"""Gets missing GPU manifests from the other reporters, so that an issuer submits one only once.
+"""Gets missing GPU manifests from other reporters, so that an issuer uploads to one reporter only.
 
 Every two minutes, or 15 seconds on the local chain:
 
 1. List the clusters' GPU sets that are registered on chain, now or from a later epoch.
-2. Request the manifests that are missing from each peer in turn. `Manifests.put` verifies them.
-3. Log a set that nobody has, once.
+2. Ask each peer in turn for the manifests that this reporter lacks. `Manifests.put` verifies them.
+3. If no peer has a manifest, log this once.
 """
 
 from __future__ import annotations

@@ -25,8 +25,8 @@ _MEANINGS: Final = {
 class Assurance:
     """The level of evidence that a cluster's GPUs exist.
 
-    If `is_simulated`, the chain accepts simulated chips. If a scheduled specification drops the
-    promise of attestation, `ends_at` is the Unix time at which it takes effect.
+    `is_simulated` is true on a chain that accepts simulated chips. `ends_at` is the Unix time from
+    which the chips no longer have to sign, if the cluster has scheduled such a change.
     """
 
     level: Level = Level.DECLARED

@@ -16,8 +16,8 @@ from rackstream.tables.columns import Column, name_and_unit
 
 
 class Kind(Enum):
-    """How a row affects the income. OUTGOING lowers the income line that it refers to. ADJUSTMENT
-    changes that line by its signed amount. OTHER is ignored, and UNKNOWN stops the import."""
+    """How a row affects the income. An OUTGOING row reduces the income line that it refers to. An
+    ADJUSTMENT adds its signed amount to that line. OTHER is ignored; UNKNOWN stops the import."""
 
     INCOME = auto()
     OUTGOING = auto()
@@ -30,7 +30,7 @@ REFERENCES_OF_0_4: Final = (
     "reference|ref|invoice|invoice number|invoice no|invoice id|id|transaction id"
     "|balance transaction id|number|referenz"
 )
-"""Release 0.4.0 took a row's reference from the first of these columns. Never change them."""
+"""The headings under which release 0.4.0 looked for a row's reference. Never change this list."""
 
 REQUIRED: Final = ("date", "amount", "reference")
 _NAMES: Final = {
@@ -52,8 +52,8 @@ _NAMES: Final = {
     "origin": "",
     "source": "",
 }
-"""The usual headings of each column, in order of preference. In a refund row, the `origin` column
-holds the `reference` or `source` of the refunded row."""
+"""The usual headings of each column, in order of preference. `origin` links a refund to the row
+that it refunds: the cell repeats that row's `reference` or `source`."""
 
 PAID: Final = (
     "paid|succeeded|completed?|settled|available|received|posted|cleared|success(ful)?|bezahlt"
@@ -96,7 +96,7 @@ class Format:
     Attributes:
         marks: The column names that identify this format.
         names: Overrides of the usual column names; "" marks a column that this format lacks.
-        kinds: Patterns that classify a row by its normalised kind cell. The first match wins.
+        kinds: A regular expression for each `Kind`, tried in order on a row's `kind` column.
         paid: The statuses of rows whose money has arrived.
     """
 
@@ -247,8 +247,8 @@ def words(text: str) -> str:
 
 
 def _spellings(names: str) -> tuple[str, ...]:
-    """Split "|"-separated column names, and add variants for other file encodings: Windows-1252
-    bytes as `table_lines` decodes them, and decomposed accents (NFD)."""
+    """Split column names at "|". Also return each name as it appears in files with other encodings:
+    in Windows-1252 (as `table_lines` decodes it), and with decomposed accents (NFD)."""
     listed = [name for name in names.split("|") if name]
     legacy = (name.encode("cp1252").decode(errors="surrogateescape") for name in listed)
     return tuple(dict.fromkeys((*listed, *legacy, *(normalize("NFD", name) for name in listed))))

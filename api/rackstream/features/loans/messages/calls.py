@@ -1,7 +1,7 @@
-"""Describes the calls that a cluster's offices consent to.
+"""Describes the contract calls that need the consent of a cluster's offices.
 
-The Vehicle sends such calls only to the contracts that have these functions, so the function alone
-says what a call does. Texts from the chain are untrusted, and are returned unescaped.
+A call is recognised by its function alone. This is safe because the Vehicle sends each function
+only to the contract that defines it. Strings from the chain are untrusted and returned unescaped.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _OFFICE_NAMES: Final = {
     Office.LEAD_AGENT: "the lenders' lead agent",
     Office.HOLDERS: "the holders",
 }
-"""The offices' names for command output. `OFFICES` has those for the investors' pages."""
+"""The offices' names in command output. The investors' pages use `OFFICES` instead."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,10 +62,10 @@ class DescribedCall:
 def describe_call(
     data: bytes, target: str = "", debts: Mapping[Address, int] | None = None
 ) -> DescribedCall:
-    """Describe a call that a Vehicle can make. Unknown calldata is quoted.
+    """Describe a call that a Vehicle can make. Unknown calldata is shown undecoded.
 
-    `debts` has the debt of each of the cluster's loans in 10⁻⁶ dollars, the most senior first. If
-    `target` is one of these loans, the details include its rank.
+    `debts` maps each loan of the cluster to its debt in 10⁻⁶ dollars, the most senior loan first.
+    If `target` is one of these loans, the description includes that loan's rank.
     """
     found = _describe(data)
     if debts and (title := _loan_limits_title(data, list(debts))) is not None:

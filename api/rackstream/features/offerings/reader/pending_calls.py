@@ -17,14 +17,14 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""How many of the newest calls are read. Older calls are read only if the trustee or the holders
-agreed to them."""
+"""The reader returns this many of the newest pending calls. It also returns any older call that the
+trustee or the holders agreed to."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
 
 WITHOUT_HOLDERS: Final = frozenset({CallKind.OTHER, CallKind.DISMISS_OPERATOR})
-"""Kinds of calls that need no consent of the holders. Release 0.4.0 uses `_NEED_HOLDERS`."""
+"""The kinds of calls that holders need not approve. For release 0.4.0, see `_NEED_HOLDERS`."""
 _NEED_HOLDERS: Final = frozenset(
     {
         CallKind.APPOINT_OPERATOR,
@@ -50,9 +50,9 @@ class PendingCall:
     """A proposed call from the Vehicle to `target`, with the offices' unexpired answers.
 
     `waits_for` lists the offices that have not agreed. From the Unix time `ready_at`, anybody can
-    execute the call, even if those offices stay silent. If `keeps_promises` is set, only the
-    sponsor may stay silent. `ready_at` is None while a required consent is missing or an office
-    objects. `kind` is None before release 0.4.0.
+    execute the call, even if those offices stay silent. `ready_at` is None while an office objects
+    or a required consent is missing. `keeps_promises` is true since contract release 0.5.0, where
+    only the sponsor's silence can be passed over. `kind` is None before release 0.4.0.
     """
 
     id: bytes
@@ -83,8 +83,8 @@ def new_payee_of(data: bytes) -> Address | None:
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     """Return the account that is about to replace an offering's supplier, or None.
 
-    A change is pending if only its notice period remains, or if sponsor and trustee have agreed.
-    Vehicles since release 0.5.0 are ignored, because such a change does not delay their payments.
+    A change counts if sponsor and trustee have agreed, or if only its notice period remains. Since
+    release 0.5.0, payments to the supplier do not wait for a change, so the result is None.
     """
     for call in (call for call in calls if not call.keeps_promises):
         agreed = {office for office, consent in call.consents.items() if consent.agreed}

@@ -145,7 +145,7 @@ async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: 
 
 
 async def plan_owed_payment(context: ShareLoanContext, lender: Address) -> Plan:
-    """Plan to retry the repayments to a lender whose stablecoin transfer failed earlier."""
+    """Plan to pay a lender the repayments that the contract kept because their transfer failed."""
     await context.require_payable(lender)
     owed = price(context.book.owed_usd6.get(lender, 0))
     return await context.plan(
