@@ -1,4 +1,4 @@
-"""Log output of services: tolerant of write errors, without secrets in URLs."""
+"""Sets up the services' logs. Write errors are ignored, and secrets are removed from URLs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def redact_event(_logger: Any, _method: str, event: MutableMapping[str, Any]) ->
 
 
 def log_as_json() -> None:
-    """Write each event to standard error as a line of JSON, in a service without a web server."""
+    """Log each event to standard error as a line of JSON. For services that run no web server."""
     # Commands use this module too, and should not wait for structlog's import.
     import structlog
 

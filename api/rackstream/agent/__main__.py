@@ -5,11 +5,11 @@
    cluster, also send the chips' proofs (`prover.py`).
 3. On SIGTERM or SIGINT, store the collected samples and stop. Unsent batches are sent after the
    next start.
-4. On SIGUSR1, close the GPUs for a while, so that they can be reset.
+4. On SIGUSR1, let go of the GPUs for a while, so that the operator can reset them.
 
-Exit status: 0 stopped by a signal; 1 failed, a restart can help; 2 invalid settings or input.
+The exit status is 0 after a signal, 1 if a restart may help, and 2 for invalid settings or input.
 
-Two commands end by themselves: `rackstream agent manifest` writes the list of a cluster's GPUs
+There are two one-off subcommands. `rackstream agent manifest` writes the list of a cluster's GPUs
 (`gpu_manifest.py`), and `rackstream agent check` looks for problems (`preflight.py`).
 """
 
@@ -158,7 +158,8 @@ async def _run(settings: AgentSettings) -> None:
 async def _with_published_reporters(
     settings: AgentSettings,
 ) -> AsyncIterator[tuple[AgentSettings, Directory | None]]:
-    """Yield the settings and a `Directory`, which supplies the reporters if none are set."""
+    """Yield the settings, with the platform's published reporters filled in if none are set. Also
+    yield the `Directory` that listed those reporters, or None if it was not needed."""
     if settings.reporters or settings.rpc_url is None:
         yield settings, None
         return

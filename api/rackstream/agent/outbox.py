@@ -1,12 +1,12 @@
 """Stores signed batches on disk until every reporter has accepted or rejected them.
 
-SQLite in WAL mode, synchronised to disk at every commit. Guarantees:
+The file is an SQLite database in WAL mode, flushed to disk at every commit. It guarantees:
 
 - A batch is on disk before it is sent for the first time, with the exact bytes that are sent.
 - A sequence number is assigned in the transaction that stores its batch, and never used again.
   After a crash, the agent cannot sign a different batch with the same number.
-- A delivery ends when the reporter accepts or finally rejects the batch, or when it expires. If a
-  crash loses this result, the same bytes are sent again, and reporters recognise the batch.
+- A batch is sent to a reporter until it is accepted, is rejected for good, or expires. If a crash
+  loses the reporter's answer, the same bytes are sent again. Reporters recognise such duplicates.
 - A batch can be replaced by one with another sequence number (see `unregistered_gpus.py`).
 - A file belongs to one agent, cluster, chain and oracle, and cannot be used for another.
 """
@@ -68,7 +68,8 @@ class Delivery:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A reporter's rejection of a batch. `status`: the HTTP status, or EXPIRED."""
+    """A reporter's rejection of a batch. `status` is the HTTP status, or EXPIRED if it timed
+    out."""
 
     reporter: str
     sequence: int
@@ -143,10 +144,10 @@ class Outbox:
         self._reporters = tuple(reporters)
 
     def append(self, make: Callable[[int], SignedBatch], stored_ms: int) -> SignedBatch:
-        """Durably store the batch that `make` signs, given the next sequence number.
+        """Call `make` with the next sequence number, and durably store the batch that it returns.
 
-        `stored_ms` is the machine's time, for `expire`. Raises OutboxUnavailable; then nothing is
-        stored, and the sequence number stays unused.
+        `stored_ms` is the machine's time, which `expire` uses later. If OutboxUnavailable is
+        raised, nothing was stored, and the sequence number stays unused.
         """
         with self._transaction():
             sequence = int(self._get("next_sequence"))
@@ -166,10 +167,9 @@ class Outbox:
     def replace_from(self, sequence: int, make: Callable[[bytes, int], SignedBatch]) -> None:
         """Replace a batch and all later ones, giving each a new sequence number.
 
-        `make` signs a batch again, from its stored body and the new number. The batches keep their
-        order, age and pending deliveries. If batch `sequence` is no longer stored, nothing happens.
-
-        Raises OutboxUnavailable; then nothing is replaced.
+        `make(stored_body, new_number)` returns each replacement. The batches keep their order, age
+        and pending deliveries. If the batch with the number `sequence` is no longer stored, nothing
+        happens. If OutboxUnavailable is raised, nothing was replaced.
         """
         with self._transaction():
             old = self._db.execute(
@@ -214,18 +214,14 @@ class Outbox:
         return int(count[0])
 
     def acknowledged(self, reporter: str, sequence: int) -> None:
-        """Record that the reporter accepted the batch.
-
-        Raises OutboxUnavailable; the batch is then sent again.
-        """
+        """Record that the reporter accepted the batch. If this raises OutboxUnavailable, the batch
+        will be sent again."""
         with self._transaction():
             self._end(reporter, sequence)
 
     def refused(self, reporter: str, sequence: int, status: int, reason: str) -> None:
-        """Record that the reporter finally rejected the batch.
-
-        Raises OutboxUnavailable; the batch is then sent again.
-        """
+        """Record that the reporter rejected the batch for good. If this raises OutboxUnavailable,
+        the batch will be sent again."""
         with self._transaction():
             self._record(reporter, sequence, status, reason)
             self._end(reporter, sequence)

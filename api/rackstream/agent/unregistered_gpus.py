@@ -7,10 +7,10 @@ batch. After such a refusal:
    reporters do not list it for this agent.
 2. Sign the batch and all later ones again without the GPU's samples. Keep the batches in order,
    because a reporter accepts no sample of an hour that an earlier batch has declared complete.
-3. Ask again when an hour begins, because the lists change only then.
+3. Ask the reporters again at the start of each hour, because registrations change only then.
 
-If the node was offline, the GPU may have been registered after the batch was signed. Then only the
-samples from before the registration took effect are removed.
+A batch can be old, because the machine was offline, and the GPU may have been registered since.
+Then only the samples from hours in which the GPU was not yet registered are removed.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Epoch, GpuId
 _log = structlog.get_logger(__name__)
 
 ANSWER_SECONDS = 5.0
-"""Timeout for fetching a reporter's GPU list. The hourly fetch delays sampling."""
+"""Timeout for fetching a reporter's GPU list. It is short, because sampling waits meanwhile."""
 
 CLOCK_TOLERANCE_MS = 60_000
-"""A reporter's maximum clock lag: how long into an hour it may still serve the old GPU list."""
+"""How far a reporter's clock may lag. It can serve the last hour's GPU list for this long."""
 
 
 async def request_gpus(
@@ -47,9 +47,8 @@ async def request_gpus(
     agent: Address,
     epoch: Epoch | None = None,
 ) -> httpx.Response:
-    """Ask a reporter for an agent's GPUs, now or in an epoch. A reporter of an earlier release
-    answers with the whole manifest. Raises as `client.get`.
-    """
+    """Ask a reporter for an agent's GPUs, now or in an epoch. Older reporters ignore these filters,
+    and return all of the cluster's GPUs. Raises the errors of `client.get`."""
     parameters = {"agent": str(agent)} | ({} if epoch is None else {"epoch": str(epoch)})
     return await client.get(f"{reporter}/v1/clusters/{cluster_id}/gpus", params=parameters)
 
@@ -57,7 +56,7 @@ async def request_gpus(
 @dataclass(eq=False, repr=False)
 class UnregisteredGpus:
     """Tracks GPUs that are not registered for this agent, and removes their samples from batches.
-    `domain` comes from `agent_domain`."""
+    `domain` is the EIP-712 domain in which batches are signed (`agent_domain`)."""
 
     outbox: Outbox
     client: httpx.AsyncClient
@@ -75,8 +74,8 @@ class UnregisteredGpus:
     async def leave_out(self, gpu: GpuId, delivery: Delivery) -> bool:
         """Remove `gpu`'s samples from a refused batch and all later ones, and sign them again.
 
-        Returns whether the batches were replaced. That needs most reporters to confirm that the GPU
-        is not registered. Raises OutboxUnavailable; then nothing is replaced.
+        This happens only if a majority of reporters confirm that the GPU is not registered. Returns
+        whether it happened. If OutboxUnavailable is raised, no batch was changed.
         """
         samples = parse_batch(delivery.body).batch.samples
         epochs = {epoch_at_ms(sample.at_ms) for sample in samples if sample.gpu == gpu}
@@ -101,9 +100,9 @@ class UnregisteredGpus:
         return True
 
     async def refresh(self, now_ms: int) -> None:
-        """Stop leaving out GPUs that have been registered. Call it before taking samples.
+        """Check whether the left-out GPUs have been registered, and if so include them again.
 
-        It queries the reporters when an hour begins, and again after CLOCK_TOLERANCE_MS.
+        Call this before sampling. It queries only on the hour, and again CLOCK_TOLERANCE_MS later.
         """
         hours = epoch_at_ms(now_ms), epoch_at_ms(now_ms - CLOCK_TOLERANCE_MS)
         if hours == self._hours:
@@ -126,7 +125,7 @@ class UnregisteredGpus:
         return None
 
     async def _unlisted(self, gpus: Set[GpuId], epoch: Epoch | None = None) -> frozenset[GpuId]:
-        """Return the GPUs that most reporters do not list for this agent, now or in `epoch`."""
+        """Return the GPUs that a majority of reporters omit from this agent's list for `epoch`."""
         lists = await asyncio.gather(*(self._listed_by(url, epoch) for url in self.reporters))
         known = [listed for listed in lists if listed is not None]
         return frozenset(

@@ -58,16 +58,16 @@ def parse_amount(value: object, field: str) -> int:
 
 
 def parse_quantity(value: object, field: str) -> int:
-    """Parse a quantity, such as shares, into millionths. Raises Malformed, also for "$"."""
+    """Parse a quantity, such as shares, into millionths. Raises Malformed, even for a "$" sign."""
     if "$" in str(value):
         raise Malformed(field, value, "a quantity, not dollars")
     return parse_amount(value, field)
 
 
 def both_readings(text: str) -> str:
-    """Show both meanings of a number with one comma or point: "1 or 1000" for 1,000.
+    """Spell out both meanings of an ambiguous number: "1,000" gives "1 or 1000".
 
-    The decimal meaning is written so that it cannot be misread: 1,234 gives "1.2340 or 1234".
+    A zero is appended if the result would itself be ambiguous: "1,234" gives "1.2340 or 1234".
     """
     whole, part = re.split("[.,]", text)
     decimal = f"{Decimal(f'{whole}.{part}'):f}".rstrip("0").removesuffix(".")

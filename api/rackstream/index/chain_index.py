@@ -38,13 +38,14 @@ _PATIENCE_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.02
 
 _STATE_BLOCKS: Final = 64
-"""Comparisons pause if the index lags by more blocks, because nodes keep only 128 block states."""
+"""Spot checks pause if the index lags by more blocks than this. They read a contract's state at the
+index's block, and nodes keep the state of only the last 128 blocks."""
 
 
 @dataclass(frozen=True, slots=True)
 class IndexStatus:
-    """The index's last block (None before the first), the number of final blocks not read yet, and
-    the number of accounts that differ from their contract."""
+    """The index's progress. `block` is the last block indexed, if any. `behind_blocks` counts the
+    final blocks still to read. `different_accounts` counts accounts that failed a spot check."""
 
     block: int | None
     behind_blocks: int
@@ -63,7 +64,7 @@ class ChainIndex:
         depth: int | None,
         poll_seconds: float,
     ) -> None:
-        """Set up the index. Blocks are final `depth` blocks below the newest one."""
+        """Set up the index. A block counts as final once `depth` blocks follow it."""
         self._database = Database(database_url)
         self._client = client
         self._load_deployment = load_deployment
@@ -97,14 +98,16 @@ class ChainIndex:
             await self._database.close()
 
     async def raise_fatal_error(self) -> None:
-        """Wait for an error that retrying cannot fix, such as another deployment's database."""
+        """Wait for a fatal error and raise it. Example: the database belongs to another
+        deployment."""
         raise await self._fatal_errors.get()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:
-        """Return the clusters in which `account` ever held shares, as of `block`.
+        """Return the clusters in which `account` has held shares at any time up to `block`.
 
-        Returns None if the index disagrees with a contract, or does not reach `block` within a
-        second. After such a timeout, calls return None at once until the index has caught up.
+        Returns None if the index disagrees with a contract, or needs over a second to reach
+        `block`. After such a timeout, later calls return None without waiting, until the index has
+        caught up.
         """
         if not self._is_open or self._comparison.different:
             return None

@@ -74,8 +74,8 @@ class PausingRun(Run):
 class Call:
     """One run of a command, which pauses when it needs confirmation.
 
-    `question` is the plan to confirm, or None once the command has ended. Without `output`, the
-    command prints nothing.
+    While the command is paused, `question` is the plan to confirm. It is None once the command has
+    ended. If `output` is None, the command prints nothing.
     """
 
     run: PausingRun
@@ -190,7 +190,7 @@ def library_errors() -> Iterator[None]:
 
 
 def _with_keywords(message: str) -> str:
-    """Rewrite flags such as `--min-shares` as `min_shares`, except inside backticks."""
+    """Rewrite flags such as `--min-shares` as `min_shares`. Text in backticks is left alone."""
     return re.sub(
         r"`[^`]*`|--([a-z][a-z-]*)",
         lambda found: found[1].replace("-", "_") if found[1] else found[0],

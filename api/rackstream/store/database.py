@@ -76,8 +76,8 @@ from pg_class where relname = any(:names) and pg_table_is_visible(oid) order by 
 class DatabaseIdentity:
     """Identifies the account and the deployed contract that a database belongs to.
 
-    `origin` is the hash of the block in which the contract was deployed. It distinguishes local
-    chains that were restarted: they have the same id and addresses, but other blocks.
+    `origin` is the hash of the block in which the contract was deployed. A local chain that is
+    created anew has the same chain id and addresses as before, so only this hash tells them apart.
     """
 
     account: Address
@@ -94,8 +94,9 @@ class DatabaseIdentity:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
-    """The result of inspecting a database. Its migration, owner and lock holder are None if absent.
-    `obstacle` is the error that would stop a service from using the database."""
+    """The result of inspecting a database. `revision` is its newest migration, `identity` its owner
+    and `holder` its lock's holder. `obstacle` is the error that would stop a service. All may be
+    None."""
 
     revision: str | None
     identity: DatabaseIdentity | None
@@ -104,9 +105,8 @@ class DatabaseState:
 
 
 class Database:
-    """Connections to one PostgreSQL database. Lost and silent connections surface as
-    StoreUnavailable, missing rights as DatabaseDenied.
-    """
+    """Connections to one PostgreSQL database. Methods raise StoreUnavailable if a connection is
+    lost or stops answering, and DatabaseDenied if the role lacks a right."""
 
     def __init__(
         self, url: str, timeouts: Timeouts | None = None, *, is_shared: bool = False
@@ -196,15 +196,15 @@ class Database:
         """Execute one statement as a transaction, in one round trip on a dedicated connection.
         Parameters are written as `%(name)s`.
 
-        Raises StoreUnavailable; then the statement may or may not have been committed.
+        If StoreUnavailable is raised, the statement may or may not have been committed.
         """
         with translated_errors():
             await self._pipe.commit(statement, values)
 
     @asynccontextmanager
     async def settled(self) -> AsyncIterator[AsyncConnection]:
-        """Open a transaction that sees the final result of every earlier `commit` call, even a
-        failed one. Later `commit` calls wait until the transaction ends."""
+        """Open a transaction after all earlier `commit` calls have finished on the server. This
+        includes calls that raised an error here. Later calls wait until the transaction ends."""
         async with self._pipe.paused(), self.writing() as connection:
             await connection.execute(select(func.pg_advisory_xact_lock(*self.lock.commit_key)))
             yield connection

@@ -1,4 +1,4 @@
-"""Opens a table's file: CSV in any usual encoding, plain, in gzip or zip, or a workbook."""
+"""Opens a workbook or a CSV file. A CSV file can have any usual encoding, and be gzip or zip."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MAX_BYTES: Final = 10**10
 """The maximum size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
-"""The maximum length of a line. Longer lines are split, and then refused for their cell count."""
+"""The maximum length of a line. A longer line is cut into rows, which fail the cell count check."""
 
 _SNIFFED_BYTES: Final = 512
 _GZIP: Final = b"\x1f\x8b"
@@ -62,8 +62,8 @@ def open_tables(
 ) -> Iterator[dict[str, Iterator[str]]]:
     """Yield the CSV lines of each sheet that has `columns`, keyed by title ("" for a CSV file).
 
-    The format is detected from the content, not the file name. Invalid UTF-8 bytes become
-    surrogates, so that they do no harm in unused cells.
+    The format is detected from the content, not the file name. Invalid UTF-8 is decoded to
+    surrogate characters instead of raising, so that a bad byte in an unused cell does no harm.
 
     Raises TableRefused, with the row, if the file is unreadable, damaged, too long or not a table.
     """
@@ -126,7 +126,7 @@ def _unpacked(file: BufferedReader) -> BufferedReader | gzip.GzipFile:
 
 
 def _check_size(content: BufferedReader | gzip.GzipFile) -> None:
-    """Refuse a file with too many lines. Counting is about fifty times as fast as parsing."""
+    """Refuse an oversized file before parsing. Counting its lines is about 50 times as fast."""
     size = rows = 0
     # Damage is reported later, by the pass that knows the row.
     with suppress(*_DAMAGED):

@@ -27,7 +27,7 @@ _DAY_US: Final = Decimal(86_400 * SECOND_US)
 _MICROSECOND: Final = timedelta(microseconds=1)
 
 MAX_SECONDS: Final = 32_503_680_000
-"""The year 3000 in Unix seconds. Larger numbers are milliseconds, microseconds or nanoseconds."""
+"""The year 3000 in Unix seconds. A larger number is taken to be in a smaller unit, such as ms."""
 
 TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
     "": None,
@@ -43,7 +43,7 @@ TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
     "nanoseconds": Decimal("0.001"),
     "utc": None,
 }
-"""Microseconds in each unit that a column may state. None means: infer it from the numbers."""
+"""Maps a column's unit to its length in microseconds. With None, the unit is inferred."""
 
 TIME_NAMES: Final = (
     "timestamp", "time", "datetime", "ts", "created at", "created",
@@ -102,9 +102,9 @@ class AmbiguousTime(TableRefused):
 class TimeColumn:
     """Parses a column's times as microseconds since 1970. Times without a zone are in UTC.
 
-    The first number sets the unit for the column. A date such as 11/12/2023 is ambiguous unless
-    `layout` or an earlier row gives the day-month order. A number such as 1,020 without a unit is
-    ambiguous until the decimal mark is known. In comma-separated files, that mark is the point.
+    If no unit is given, it is inferred from the first number. A date such as 11/12/2023 is
+    ambiguous until `layout` or an earlier row shows the order of day and month. Without a unit,
+    1,020 is ambiguous until the decimal mark is known. In comma-separated files, it is the point.
     """
 
     def __init__(
@@ -163,7 +163,7 @@ class TimeColumn:
         return self._checked(at_us, text, row)
 
     def _has_thousands(self, text: str, row: int) -> bool:
-        """Whether the mark in a number such as 1,020 separates thousands."""
+        """Whether the comma or point in a number such as 1,020 is a thousands separator."""
         self._decimal_mark = self._decimal_mark or decimal_mark(text)
         mark = ambiguous_mark(text)
         if mark is None or mark == self._decimal_mark:
@@ -218,9 +218,9 @@ class TimeColumn:
 class TimedRows:
     """Parses each row's time, and yields (row number, Unix microseconds, cells).
 
-    The first column must be `time`, and the second may be DATE. The format is inferred from the
-    first rows. Summary rows are skipped. A time without an offset is refused if a separate zone
-    column names a zone other than UTC.
+    `rows` must have `time` as its first column, and may have DATE as its second. The time format is
+    inferred from the first rows. Summary rows are skipped. If a time zone column names a zone other
+    than UTC, the row's time must have its own UTC offset, or it is refused.
     """
 
     def __init__(self, rows: Rows) -> None:
@@ -304,8 +304,8 @@ def _readings(first: str, second: str, last: str) -> dict[str, tuple[str, int, i
 
 
 def _unit_of(number: Decimal, text: str) -> Decimal:
-    """Infer the number's time unit, in microseconds: days for a spreadsheet date, otherwise the
-    largest unit from seconds down that gives a time before the year 3000."""
+    """Guess a number's time unit, and return it in microseconds. A spreadsheet's date counts days.
+    Otherwise, take the first of s, ms, µs and ns that gives a time before the year 3000."""
     if _DAY_NUMBER.fullmatch(text.strip()):
         return _DAY_US
     powers = (power for power in (0, 3, 6, 9) if number <= MAX_SECONDS * 10**power)

@@ -92,11 +92,11 @@ async def addresses_of(host: str) -> Sequence[str]:
 
 
 class ExporterMeter:
-    """Reads the GPUs of all exporters at `urls`. One that fails does not affect the others.
+    """Reads GPUs from all exporters at `urls`. A failing exporter does not affect the others.
 
-    If a host name has several IP addresses, as a headless Kubernetes service does, each address is
-    read as an exporter. These requests bypass the environment's proxy, because its exceptions
-    (`no_proxy`) list host names and would not match the addresses.
+    A host name can have several IP addresses, as a headless Kubernetes service does. Each address
+    is then read as a separate exporter. Requests to these addresses never use a proxy, because
+    `no_proxy` lists host names and could not exempt them.
     """
 
     poll_ms = 10_000
@@ -138,7 +138,7 @@ class ExporterMeter:
         return Readings(gpus, missing)
 
     async def release(self) -> None:
-        """Do nothing: the exporters have the GPUs open, not this process."""
+        """Do nothing. This process holds no GPU handles: only the exporters do."""
 
     async def close(self) -> None:
         await self._client.aclose()

@@ -13,8 +13,8 @@ class TraceSource:
     """Returns a replay's samples when the clock reaches them; at most one epoch per call."""
 
     def __init__(self, replay: Replay, after_ms: int | None, *, starts_now: bool = False) -> None:
-        """Start the replay after `after_ms`, or at the first sample if that is None. `starts_now`
-        skips samples from before the current time."""
+        """Replay the samples after the time `after_ms`, or all samples if it is None. If
+        `starts_now` is true, samples from before the current time are skipped."""
         self._starts_now = starts_now
         self._replay = replay
         self._through_ms = replay.start_ms - 1 if after_ms is None else after_ms

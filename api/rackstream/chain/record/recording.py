@@ -44,8 +44,8 @@ def finish(platform: Platform) -> None:
 async def recover(platform: Platform) -> list[str]:
     """Record the contracts that an interrupted run created but did not record; returns their keys.
 
-    1. Compute the address for each of the deployer's nonces since the last recorded contract.
-    2. If there is code, find the block by bisecting the deployer's nonce over blocks.
+    1. For each nonce that the interrupted run may have used, compute the contract's address.
+    2. If that address has code, find by binary search the block in which the nonce was used.
     3. Identify the contract by the creation code in its transaction, and decode the arguments.
     """
     client, pending = platform.client, platform.deployment.pending
@@ -79,10 +79,10 @@ async def recover(platform: Platform) -> list[str]:
 async def add_created(
     platform: Platform, address: Address, block: int, tx_hash: str, data: bytes
 ) -> str | None:
-    """Record the contract that a transaction with this input created; returns its key, or None if
-    it does not belong in the record.
+    """Add a new contract to the deployment record. `data` is its creating transaction's input.
 
-    Raises ChainUnavailable if the node does not show the contract yet; `recover` finds it later.
+    Returns the contract's key in the record, or None if it does not belong there. Raises
+    ChainUnavailable if the node does not show the contract yet. `recover` then adds it later.
     """
     deployment = platform.deployment
     for name, release in _candidates(platform):
@@ -117,7 +117,7 @@ def save(platform: Platform, deployment: Deployment) -> None:
 
 
 def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:
-    """The contracts to match new code against: this deployment's first, then all releases'."""
+    """Yield (name, release) for each contract that new code could be, the likeliest first."""
     yield from platform.releases.by_name().items()
     for release in map(contract_releases.load, reversed(contract_releases.finished())):
         yield from ((name, release) for name in release.contracts)

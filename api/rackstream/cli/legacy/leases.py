@@ -76,7 +76,7 @@ index = same("index", commands.price_index)
 async def lease(run: Run, **options: Any) -> None:
     """Offer, rent and settle GPUs. Without an action: list offers and leases.
 
-    The rent waits in the contract, and GPU time that was not delivered is refunded.
+    The contract holds the rent in escrow, and refunds any GPU time that was not delivered.
     """
     options["reporter"] = options["reporter"] or None
     given = {

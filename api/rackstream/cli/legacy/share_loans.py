@@ -59,7 +59,7 @@ _VERBS: Final = {
     "buy": (commands.buy, "shares"),
     "pay_owed": (commands.pay_lender, "lender"),
 }
-"""Each action's verb, and the parameter that gets the action's value."""
+"""Maps each action flag to the command to run, and to the parameter that takes the flag's value."""
 
 _WITHOUT_RISK: Final = frozenset({"admit", "cancel", "collect", "release", "lower", "pay_owed"})
 
@@ -95,9 +95,9 @@ _WITHOUT_RISK: Final = frozenset({"admit", "cancel", "collect", "release", "lowe
 async def share_loan(run: Run, **given: Any) -> None:
     """Lend or borrow against a cluster's shares, or buy the shares of a loan.
 
-    --cluster alone lists offers and loans. Add --borrower to show one loan. The pledged shares are
-    in a loan wallet, and their income repays the loan. If a transaction would be refused, the
-    command names the reason and signs nothing.
+    With only --cluster, it lists offers and loans. Add --borrower to show one loan. Each loan has
+    its own wallet that holds the pledged shares. The income of these shares repays the loan. If a
+    transaction would be refused, the command gives the reason and signs nothing.
     """
     action = chosen_action(_ACTIONS, given)
     required, allowed = _ACTIONS[action]

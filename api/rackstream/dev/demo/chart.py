@@ -122,7 +122,7 @@ def _edges(epochs: Sequence[int]) -> list[datetime]:
 
 
 def _hours(axes: Any, result: DemoResult, *, whole: bool) -> tuple[datetime, datetime]:
-    """Set up the time axis and return its limits. With `whole`, it runs until the stream ends."""
+    """Set up the time axis and return its limits. `whole` extends it until payouts end."""
     from matplotlib import dates
 
     untyped: Any = dates

@@ -35,8 +35,8 @@ class Funding:
 
     Attributes:
         due_usd6: Interest and principal that have fallen due, paid or not.
-        unclaimed: The lenders' money in the facility, in 2⁻⁷² × 10⁻⁶ dollars.
-        balances: Dollars of the contracts, the supplier, the lenders and investors without shares.
+        unclaimed: The money that lenders have earned but not claimed, in 2⁻⁷² × 10⁻⁶ dollars.
+        balances: Stablecoin balances of contracts, supplier, lenders, and investors with no shares.
     """
 
     financing: LocalFinancing

@@ -1,8 +1,8 @@
 """Anvil with checkpoints, so that the local chain survives a crash.
 
-Anvil keeps its chain in memory. A checkpoint writes blocks, receipts and state to a file,
-atomically. After a crash the chain continues from the newest checkpoint, as after a reorganisation:
-later transactions are lost, and their senders must send them again.
+Anvil keeps its chain in memory. A checkpoint atomically writes blocks, receipts and state to a
+file. After a crash, the chain continues from the newest checkpoint. To clients this looks like a
+reorganisation: transactions since the checkpoint are lost, and must be sent again.
 """
 
 from __future__ import annotations
@@ -119,8 +119,8 @@ class Anvil:
         Args:
             genesis_time: Time of the first block, in Unix seconds. If `state` has a checkpoint,
                 the clock continues from that instead.
-            confirmations: Blocks after which clients treat a block as final. A restart mines this
-                many empty blocks, because clients cannot read state from before the checkpoint.
+            confirmations: How many blocks behind the newest one clients read. A restart mines this
+                many empty blocks, because the state before the checkpoint's last block is gone.
         """
         self.port = port
         self.url = f"http://{HOST}:{port}"

@@ -1,4 +1,4 @@
-"""Simulates the operators in `rackstream up`, which assign free GPUs to each new lease."""
+"""Simulates the cluster operators of `rackstream up`. They assign free GPUs to each new lease."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """The background work of a running `rackstream up`.
 
-The chain's clock follows the machine's. Customers send recorded requests and pay for each, and pay
-their leases when an epoch becomes final. Operators serve new leases. The keeper distributes all
-income.
+The chain's clock follows the machine's. Simulated customers send recorded requests, and pay for
+each one. They also pay rent whenever an epoch becomes final. Simulated operators assign GPUs to new
+leases. The keeper distributes all income.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import EPOCH_SECONDS
 
 CONFIRMATIONS = 10
-"""The blocks until the gateway treats a collection as final; more than lie between checkpoints.
-This also sets how often income arrives, because each collection waits for the last to be final."""
+"""The blocks after which the gateway treats a collection as final. Checkpoints come more often, so
+a crash cannot undo a final collection. This also paces income: collections run one at a time."""
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
@@ -39,18 +39,19 @@ _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
 chain makes checkpoints slower."""
 _CHECKPOINT_SECONDS = 30
 _BACKLOG_SECONDS = 15
-"""The pause between two messages about missed hours that are not reported yet."""
+"""The pause between progress messages while the reporters catch up on missed hours."""
 
 _BUY_SECONDS = 3
 """Pause between two rounds of the customers' requests."""
 _SPENT_USD6_PER_SECOND = 2_000
 """The customers' spending rate. It is twice the first cluster's costs, so holders always earn."""
 _STARTING_SECONDS = 60
-"""The time that the services need to start. Customers also spend for this time, to cover costs."""
+"""The services' start-up time. Customers begin with extra spending, to cover the cost of this
+time."""
 
 
 class LeasePayments:
-    """Lets the lease customers of each live cluster pay for its final epochs."""
+    """Makes each live cluster's simulated customers pay rent for the final epochs."""
 
     def __init__(
         self,
@@ -75,7 +76,7 @@ class LeasePayments:
         self._counted = max(self._counted, min(reading.epoch for reading in await self._readings()))
 
     async def settle(self) -> None:
-        """Pay the leases for new final epochs, unless past epochs still await their reports."""
+        """Pay the rent for newly final epochs. Pay nothing while reporters are catching up."""
         readings = await self._readings()
         epoch = min(reading.epoch for reading in readings)
         if epoch <= self._counted:

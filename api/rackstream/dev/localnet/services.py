@@ -1,7 +1,7 @@
 """Starts a local cluster's services: reporters, agents, keeper, gateway, model server, web pages.
 
-Each service is a process, and no key is shared. A reporter has a second key that pays for its
-transactions. Reporters, keeper, gateway and web server have a database each. All use chain time.
+Each service is a process with its own key. A reporter has a second key, which pays for gas. Each
+reporter, keeper, gateway and web server has its own database. All services use the chain's time.
 """
 
 from __future__ import annotations
@@ -41,16 +41,16 @@ HOST = "127.0.0.1"
 _READY_PATIENCE_SECONDS = 90.0
 
 _MIN_REPORTER_POLL_MS = 120
-"""The reporters' minimum polling interval, which limits their reads of the chain. It does not delay
-batches and proposals, because those trigger an immediate read."""
+"""Reporters poll the chain at most once in this many milliseconds. Batches and proposals are not
+delayed by this limit, because their arrival triggers an immediate read."""
 
 
 @dataclass(frozen=True)
 class Telemetry:
     """Configures a cluster's agents: their GPUs, and the trace to replay (None: a synthetic one).
 
-    Agents send no samples before `silent_until_ms`, so that time counts as downtime. With
-    `is_measured`, the agent reads this machine's GPUs instead of a trace.
+    Agents send no samples from before `silent_until_ms`, which makes that period downtime. If
+    `is_measured` is true, the agent reads this machine's real GPUs instead of a trace.
     """
 
     gpus: GpuSet
@@ -88,7 +88,7 @@ class GatewayOptions:
     """Settings of the gateway and the model's server.
 
     Attributes:
-        upstream_port: The port of the n-gram model's server; None if the fleet has other servers.
+        upstream_port: The port of the built-in n-gram model's server; None if it is not used.
         fleet: The gateway's fleet file, with the operator's signed quote and the model's server.
         confirmations: Blocks until a collection of payments is final. Must exceed the blocks
             between two node checkpoints, so that a restart cannot undo a final collection.
@@ -215,7 +215,8 @@ class ServiceProcesses:
         self._start([self._agent(number, cluster) for number in range(len(cluster.agents))])
 
     def start_keeper(self, interval_seconds: int) -> None:
-        """Start a keeper that distributes any income at this interval. Raises ProcessFailure."""
+        """Start a keeper that distributes even tiny amounts at this interval. Raises
+        ProcessFailure."""
         self._start([self._keeper(interval_seconds)])
 
     def start_admissions(self, web: WebOptions) -> None:

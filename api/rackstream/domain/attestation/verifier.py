@@ -1,16 +1,16 @@
 """Verifies a GPU's attestation report, without network or clock.
 
-1. There are exactly five certificates, each signed by the next, and the last has a pinned key. A
-   chip's certificate can issue others, so a longer chain would let one leaked key invent chips.
+1. There are exactly five certificates, each signed by the next, and the last has a pinned key. The
+   length is fixed because a chip's key can sign certificates: a leaked key could add fake chips.
 2. The second certificate names a GPU's boot ROM, and has a serial number that ends in the chip's
-   identifier. Only these two fields tell a GPU from an NVSwitch chip, which has the same authority.
-3. The report is an SPDM 1.1 request for measurements and its response, without spare bytes. The
-   request has the nonce.
+   identifier. NVSwitch chips have the same issuer, and differ from GPUs only in these two fields.
+3. The report consists of an SPDM 1.1 request for measurements, the chip's response, and nothing
+   else. The request contains the nonce.
 4. The report's last 96 bytes are a P-384 signature of the rest, by the first certificate's key.
-   Chips produce both high and low values of ECDSA's `s`, so a signature cannot serve as an id.
+   Never use the signature as an id: it is malleable, since chips emit both high and low ECDSA `s`.
 
-Revocation lists and firmware versions are not checked: their answers change with time, and all
-reporters must reach the same verdict.
+Revocation lists and firmware versions are not checked. Such checks could give different results at
+different times, but all reporters must reach the same verdict.
 """
 
 from __future__ import annotations
@@ -51,9 +51,9 @@ NONCE_BYTES: Final = 32
 SIGNATURE_BYTES: Final = 96
 
 REQUEST: Final = bytes.fromhex("11e001ff")
-"""Starts a signed SPDM 1.1 GET_MEASUREMENTS of all blocks. The nonce and a slot number follow."""
+"""The start of an SPDM 1.1 request for all measurements, signed. Nonce and slot number follow."""
 RESPONSE: Final = bytes.fromhex("1160")
-"""Starts an SPDM 1.1 MEASUREMENTS response. Two parameters, block count and length follow."""
+"""The start of the SPDM 1.1 response. Two parameters, the block count and the length follow."""
 
 _REQUEST_BYTES: Final = len(REQUEST) + NONCE_BYTES + 1
 _BOOT_ROM: Final = re.compile(r"(G[A-Z][0-9]{3}) A[0-9]{2} [GF]SP BROM")
@@ -68,7 +68,7 @@ class ReportRefused(InvalidInput):
 
 
 class Evidence(NamedTuple):
-    """A chip's report and its certificates in DER, the chip's own first."""
+    """A chip's report and its certificate chain in DER. The chip's own certificate comes first."""
 
     report: bytes
     certificates: tuple[bytes, ...]
@@ -82,7 +82,7 @@ class Chip:
         family: Such as GH100 (H100 and H200) or GB100 (B200).
         pdi: The per-device identifier, as 16 hexadecimal digits in upper case.
         is_simulated: Whether `SIMULATED_ROOT` certified it.
-        key: Signs its reports. It changes with the firmware.
+        key: The public key that verifies the chip's reports. It changes with the firmware.
     """
 
     family: str

@@ -84,9 +84,9 @@ class Quote:
     Attributes:
         floor, ceiling: The prices of an idle and of a fully loaded cluster.
         valid_from, valid_until: Unix seconds; the first is inclusive, the second exclusive.
-        model_owner: The registered owner, who receives the royalty; None without a royalty.
-        cached_input: The price of input tokens from the server's cache, at any load; None if they
-            cost the same as others.
+        model_owner: The model's registered owner, who earns a royalty; None if there is no royalty.
+        cached_input: The price of input tokens that the model server has cached. It does not change
+            with the load. None means that they cost the same as other input tokens.
     """
 
     cluster_id: ClusterId
@@ -113,10 +113,8 @@ class Quote:
             )
 
     def price_at(self, load_bps: int) -> Price:
-        """The price at a load of 0 to 10,000: linear from floor to ceiling, rounded down.
-
-        A linear price is predictable: at half the load it is halfway between the two.
-        """
+        """Return the price at a load in basis points, rounded down. The price rises linearly from
+        the floor to the ceiling, so that customers can predict it."""
         load = min(max(load_bps, 0), BPS)
         return Price(
             self.floor.input + (self.ceiling.input - self.floor.input) * load // BPS,
@@ -125,7 +123,7 @@ class Quote:
 
     @property
     def work(self) -> Work:
-        """The cluster and model that a payment at this quote is for."""
+        """The cluster and the registered model that earn a payment made under this quote."""
         if self.model_owner is None:
             return Work(self.cluster_id)
         return Work(self.cluster_id, model_id_of(self.model_owner, self.model))

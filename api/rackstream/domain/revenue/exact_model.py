@@ -1,8 +1,8 @@
 """An exact integer model of a cluster's money: the amount that each party is owed at any second.
 
-It follows the contracts' documentation, not their code. An outlook runs it into the future, and
-`rackstream scenario` compares it with the contracts every month. It can also model a reserve for
-operating cost and debt service (`cushion_usd6`), which no contract has.
+The model is written from the contracts' documentation, not from their code. Outlooks use it to
+forecast payouts. `rackstream scenario` compares it with the contracts after each simulated month.
+Unlike the contracts, it can keep a reserve for operating cost and debt service (`cushion_usd6`).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ HOUR: Final = 3_600
 DAY: Final = 86_400
 
 COST_SCALE: Final = HOUR * 1_000 * BPS
-"""Costs are kept in 1/COST_SCALE of 10⁻⁶ dollars, so that every formula gives an integer."""
+"""Costs in 10⁻⁶ dollars are multiplied by this, so that every formula gives an integer."""
 
 INDEX_BITS: Final = 72
 RATE_BITS: Final = 52
@@ -38,8 +38,8 @@ def _up(amount: int, divisor: int) -> int:
 
 @dataclass
 class DividedMoney:
-    """Divides money evenly among units, such as shares. `index` is the total per unit, in 2⁻⁷² ×
-    10⁻⁶ dollars. The rounding remainder is carried over."""
+    """Divides money evenly among units, such as shares. `index` is the total paid per unit, in 10⁻⁶
+    dollars scaled by 2⁷². A rounding remainder is added to the next amount."""
 
     units: int
     index: int = 0
@@ -60,8 +60,8 @@ class LoanModel:
     """Models one loan's interest and repayments. Interest is accrued up to the Unix second `until`.
 
     Attributes:
-        prepaid: The amount repaid outside the waterfall. For a loan that began before the model, it
-            starts as the amount lent minus the debt.
+        prepaid: The amount repaid outside the waterfall. If the loan is already running when the
+            simulation starts, set this to the amount lent minus the debt at that time.
     """
 
     service: DebtService
@@ -69,7 +69,7 @@ class LoanModel:
     grace_seconds: int = GRACE_SECONDS
     principal: int = field(init=False)
     interest: int = 0
-    """All interest up to `until`, paid or not, in 1/INTEREST_SCALE."""
+    """All interest up to `until`, paid or not, in 10⁻⁶ dollars multiplied by INTEREST_SCALE."""
     assigned: int = 0
     booked: int = 0
     prepaid: int = 0
@@ -93,7 +93,7 @@ class LoanModel:
         return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
 
     def owed(self, now: int) -> int:
-        """Return the outstanding principal and interest. Payments count only after `book`."""
+        """Return principal plus interest. Waterfall payments reduce it only once `book` has run."""
         return self.interest_at(now) + self.service.lent_usd6 - self.booked - self.prepaid
 
     def is_in_default(self, now: int) -> bool:
@@ -107,7 +107,7 @@ class LoanModel:
         self._pay(amount, now)
 
     def repay(self, limit: int, now: int) -> int:
-        """Repay outside the waterfall, at most the debt. Returns the amount repaid."""
+        """Repay up to `limit` of the debt, bypassing the waterfall. Returns the amount repaid."""
         self.book(now)
         taken = min(limit, self.owed(now))
         self.prepaid += taken
@@ -134,8 +134,7 @@ class LifeModel:
     """The holders' shares, in 10⁻⁶ of a share."""
     loans: list[LoanModel] = field(default_factory=list)
     cushion_usd6: int = 0
-    """The target of an optional reserve for operating cost and debt service. Only the model has
-    it."""
+    """The target size of a reserve for operating cost and debt service. No contract has one."""
     hours: int = 0
     energy_wh: int = 0
     available_gpu_seconds: int = 0
@@ -179,7 +178,8 @@ class LifeModel:
         return min(self.operator, self._reported_cost() // COST_SCALE)
 
     def operator_due(self, now: int) -> int:
-        """The cost of the reported hours, plus the maximum cost of the time since, rounded up."""
+        """Return the operator's cost up to `now`, rounded up. For the time that has no report yet,
+        assume the highest possible cost."""
         seconds = self.hours * HOUR
         most = self.terms.gpu_count * self.terms.gpu_max_power_watts
         final = self._reported_cost()
@@ -227,7 +227,8 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Credit holders at once, not by the second: callers read only after a stream ends."""
+        """Credit the holders at once. The contract pays by the second, but the totals are the same
+        once the stream has ended, and callers read them only then."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
@@ -247,7 +248,7 @@ class LifeModel:
         return amount
 
     def give_back(self, now: int) -> None:
-        """Release money from the optional reserve to cover what operator and lenders are due."""
+        """Draw on the reserve `cushion` to cover the unpaid claims of the operator and lenders."""
         self.cushion_returned += min(
             self.cushion - self.cushion_returned, sum(self.short_usd6(now))
         )
@@ -282,8 +283,8 @@ class LifeModel:
 
 
 class Month(NamedTuple):
-    """One month's operation of a cluster. `energy_wh` is per hour. The amounts earned and paid
-    differ if customers pay rent in advance."""
+    """One month's operation of a cluster. `energy_wh` is per hour. `earned_usd6` is the month's
+    revenue, and `paid_usd6` the cash received. They differ if customers pay rent in advance."""
 
     hours: int
     energy_wh: int
@@ -296,7 +297,7 @@ class Payday(NamedTuple):
 
     Attributes:
         coverage_bps: The month's debt service coverage ratio; None if no payment was due.
-        is_default: Whether a loan is in default, on the payday or the day before.
+        is_default: Whether a loan is in default after this distribution, or was a day before it.
     """
 
     income_usd6: int

@@ -1,11 +1,11 @@
 """A cluster's payouts to holders until the end of its hardware's life, under stated assumptions.
 
 1. Each month of 730 hours earns rent × utilisation × GPU-hours. The rent changes after each month.
-2. The exact model divides it between operator, lenders, reserve and holders.
+2. `exact_model.py` divides this income among operator, lenders, reserve and holders.
 3. After the last month the GPUs are sold, and the reserve is released. Open debts are paid first.
 
-A loan in default keeps taking all income. The model does not guess whether its lenders sell the
-GPUs. Amounts are in 10⁻⁶ dollars, and results are rounded against the holder.
+A loan in default keeps taking all income: the model never lets the lenders auction the GPUs.
+Amounts are in 10⁻⁶ dollars. Rounding never favours the holders.
 """
 
 from __future__ import annotations
@@ -52,11 +52,11 @@ class Debt(NamedTuple):
 class Deal:
     """The state of a cluster from which an outlook starts: costs, shares, debts and reserve.
 
-    The hardware has `hours` of life left at the Unix second `now`. `shares` are in 10⁻⁶ share.
+    `hours` is the hardware's remaining life at the Unix time `now`. `shares` counts 10⁻⁶ shares.
 
     Attributes:
         idle_wh, busy_wh: The energy of all GPUs in an hour at 0 % and at 100 % utilisation.
-        debts: By seniority.
+        debts: The loans, the most senior first.
         shortfall_usd6: Running cost that is still owed to the operator.
     """
 
@@ -73,8 +73,8 @@ class Deal:
 
 @dataclass(frozen=True)
 class Assumptions:
-    """An outlook's inputs. `price_usd6` is per share, and `rent_usd6` is today's rent per busy
-    GPU-hour. `rent_change_bps` is per year. `resale_usd6` is one GPU's price at the end."""
+    """An outlook's inputs. `price_usd6` is per share. `rent_usd6` is today's rent per busy
+    GPU-hour, and changes by `rent_change_bps` a year. Each GPU finally sells for `resale_usd6`."""
 
     price_usd6: int
     rent_usd6: int
@@ -146,7 +146,7 @@ class Case:
 
     @cached_property
     def return_bps(self) -> int:
-        """The annual internal rate of return. The result is capped at a rate of 100 % a month."""
+        """The annual internal rate of return. The monthly rate behind it is capped at 100 %."""
 
         def is_above(factor: int) -> bool:
             balance = self.stake_usd6 * _ONE

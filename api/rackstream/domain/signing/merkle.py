@@ -56,9 +56,9 @@ def merkle_root(leaves: Iterable[Digest]) -> Digest:
 
 
 def subtrees(leaves: Iterable[Digest], depth: int) -> Iterator[tuple[list[Digest], list[Digest]]]:
-    """Return the leaves below each node at `depth`, and the node's proof.
+    """Split the tree at `depth`. Yield each subtree's leaves, and the proof of the subtree's root.
 
-    A node's hash is the `merkle_root` of its leaves. The tree must have at least 2^depth leaves.
+    That root equals `merkle_root` of those leaves. The tree must have at least 2^depth leaves.
     """
     nodes = _build(sorted(leaves))
     first_leaf = len(nodes) // 2

@@ -14,7 +14,7 @@ from rackstream.types import SILENT_AFTER_SECONDS, Address
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """One node: its agent, GPU count and latest sample time (None after hours without samples)."""
+    """One GPU machine. `sampled_until` is None if its agent has sent nothing for hours."""
 
     agent: Address
     gpus: int
@@ -35,7 +35,7 @@ class NodeStates:
 
 
 class NodeCensus:
-    """Lists the nodes in service at the Unix second `now`, those that send no samples first."""
+    """Lists the GPU machines in service at the Unix time `now`. Silent machines come first."""
 
     def __init__(self, table: GpuTable, through_ms: Mapping[bytes, int], now: int) -> None:
         self._table = table

@@ -79,7 +79,7 @@ class Sample(NamedTuple):
     busy_bps: int
     """The share of time that the GPU was busy, 0 to 10,000."""
     billable_bps: int
-    """The share of time that it was busy for customers, 0 to busy_bps."""
+    """The fraction of time that the GPU worked for customers, from 0 to `busy_bps`."""
     energy_mj: int
     """Cumulative counter in millijoules, uint64; a decrease means that it was reset."""
     xid: int
@@ -140,9 +140,9 @@ class SampleBatch:
     """A batch of GPU samples that an agent signs as a whole.
 
     Attributes:
-        sequence: The batch's number, counted from 1 for each agent and cluster; unique.
-        through_ms: The agent has sent all samples of its GPUs up to and including this Unix
-            millisecond. An empty batch serves only to declare this time.
+        sequence: The batch's number. An agent counts from 1 in each cluster, and never repeats one.
+        through_ms: A time in Unix milliseconds. The agent declares that it has sent all samples up
+            to and including this time. A batch without samples only makes this declaration.
         samples: Ascending by (gpu, at_ms), without duplicates.
     """
 
@@ -203,8 +203,8 @@ class SampleBatch:
     def digest(self, domain: Eip712Domain) -> Digest:
         """The digest that the agent signs, which is also the batch's id.
 
-        `domain` comes from `agent_domain`. The digest includes the agent, so that equal
-        declarations of two agents have different ids.
+        `domain` comes from `agent_domain`. The digest includes the agent's address. Otherwise two
+        agents' empty batches could have the same id.
         """
         return batch_digest(
             domain,

@@ -20,7 +20,7 @@ auction = Noun("auction", "Bid for a whole cluster, or have one in default sold.
 @auction.reads("view")
 @cluster_argument
 async def view(run: Run, cluster_id: int) -> None:
-    """Show a cluster's auction: its bids, its end, and who gets the price."""
+    """Show a cluster's auction: the bids, the end time, and how the price is divided."""
     from rackstream.features.auctions.messages import describe_sale
     from rackstream.features.auctions.reader import read_sale
     from rackstream.features.auctions.schemas import auction_answer
@@ -42,8 +42,8 @@ async def view(run: Run, cluster_id: int) -> None:
 async def enforce(run: Run, cluster_id: int, amount: int, rank: int | None) -> None:
     """Open the auction of a cluster whose loan is in default. Nobody else has to agree.
 
-    The loan's agent can do this at once. A lender with more than a quarter of the loan can do it
-    90 days after the grace period.
+    The lenders' agent can do this at once. Any lender who holds more than a quarter of the loan can
+    do it too, but must wait until 90 days after the grace period has ended.
     """
     from rackstream.features.auctions import plans
 
@@ -56,7 +56,7 @@ async def enforce(run: Run, cluster_id: int, amount: int, rank: int | None) -> N
 @click.option("--amount", type=SixDecimals(), required=True, help="Your whole bid, in dollars.")
 @again_option
 async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
-    """Bid for a cluster. You pay at once; money of your earlier bids is used first."""
+    """Bid for a cluster. You pay at once, less any earlier bids that the auction still holds."""
     from rackstream.features.auctions import plans
 
     plan = await plans.bid(run.platform, run.address, cluster_id, amount)

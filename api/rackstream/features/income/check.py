@@ -26,8 +26,8 @@ _NO_YARDSTICK: Final = (
 
 
 class IncomeCheckAnswer(Model):
-    """The income of a period, compared with the value of its busy GPU-hours. If no days were
-    compared, the times are null and the sums are 0."""
+    """Compares a period's income with the rent expected for its busy GPU-hours. If there was no day
+    to compare, `startsAt` and `endsAt` are null, and the totals are 0."""
 
     result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")
     is_warning: bool = Field(description="`low`, or `unchecked` after 45 days.")

@@ -19,7 +19,7 @@ class StuckPaymentTasks(TaskFinder):
         )
 
     async def search(self, block: Block) -> list[Task]:
-        """Plan to forward stuck payments, unless their gateway still has time to report usage."""
+        """Plan to forward stuck payments. Skip those whose gateway may still report their usage."""
         await self._payments.follow(await self.context.settled(block))
         stuck = []
         for cluster_id in await self.context.clusters():

@@ -21,7 +21,7 @@ _ENTRANCES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Entrance:
-    """A contract through which money comes in. `paused_until` is None while it is open."""
+    """A contract that takes in money. `paused_until` is None unless the contract is paused."""
 
     contract: str
     name: str

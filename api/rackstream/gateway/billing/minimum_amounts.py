@@ -12,7 +12,7 @@ _VOUCHER_GAS: Final = 16_000
 """The gas that each voucher adds to a collection; see `tests/gas/ledger.json`."""
 
 USUAL_VOUCHERS: Final = 10
-"""The number of vouchers that estimates of a collection's cost assume."""
+"""Estimates of a collection's cost assume that it has this many vouchers."""
 
 _X402_GAS: Final = 244_000
 """The gas for a streamed x402 request: one transaction settles it, another reports its usage."""
@@ -26,7 +26,7 @@ _COLLECTION_MULTIPLE: Final = 20
 """A routine collection must bring in this many times its gas cost, so gas takes at most 5 %."""
 
 _GAS_TOLERANCE: Final = 2
-"""The gateway still accepts an earlier x402 offer after the gas price rises by this factor."""
+"""An x402 offer is still honoured if the gas price has since risen by up to this factor."""
 
 
 def collection_gas(vouchers: int) -> int:
@@ -72,13 +72,13 @@ class MinimumAmounts:
         return max(1, _COLLECTION_MULTIPLE * collection_cost_usd6(self.gas_cost, vouchers))
 
     def late_collection_usd6(self, vouchers: int) -> int:
-        """The minimum value of an urgent collection: the cost of its gas."""
+        """The minimum value of a collection that cannot wait. It only has to cover its own gas."""
         cost_usd6 = collection_cost_usd6(self.gas_cost, vouchers)
         return min(self.collection_usd6(vouchers), max(1, cost_usd6))
 
     @property
     def x402_usd6(self) -> int:
-        """The minimum cost of a request that can be paid by x402."""
+        """The smallest request that is worth an x402 payment. By default, it must cover the gas."""
         if self.x402_least_usd6 is not None:
             return self.x402_least_usd6
         return x402_cost_usd6(self.gas_cost)

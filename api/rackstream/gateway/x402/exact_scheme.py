@@ -5,15 +5,15 @@ one stopped.
 
 1. `accept` verifies and simulates the payment, and reserves it by payer and nonce. The same payment
    is then rejected for any other request.
-2. `settle` orders the settlement if the usage is known; otherwise `settle_ahead` does.
-   `BatchSettler` carries out the order.
-3. `release` must always follow. `PaymentReservations` then forgets payments without such an order,
-   and records the usage of the others.
+2. `settle` queues the payment for `BatchSettler`, which sends it on chain. If the usage is not
+   known yet, call `settle_ahead` instead.
+3. Always call `release` last. If the payment was queued, `PaymentReservations` then records its
+   usage. Otherwise it deletes the payment.
 
-A used authorisation is not yet proof of payment, since its payer may have cancelled it. The proof
-is its transfer, in a successful transaction with enough confirmations. If somebody else has
-submitted that transfer, the payment is accepted too (`external_settlements.py`), and its unused
-part is refunded (`refunds.py`).
+The stablecoin also marks a cancelled authorisation as used, so that mark does not prove payment.
+The only proof is the transfer itself, in a successful transaction with enough confirmations. A
+payment is accepted even if a third party submitted the transfer (`external_settlements.py`). The
+gateway then refunds the unused part (`refunds.py`).
 """
 
 from __future__ import annotations
@@ -56,12 +56,11 @@ from rackstream.types import Address, ClusterId, Digest
 EXACT_SCHEME: Final = "exact"
 
 MIN_VALID_SECONDS: Final = 6
-"""The minimum remaining validity of a payment, which still has to get into a block."""
+"""A payment must stay valid for at least this long, so that there is time to mine it."""
 
 MAX_VALID_SECONDS: Final = 3_600
-"""The maximum validity of a payment. A batch that cannot be settled is given up only when all of
-its payments have expired.
-"""
+"""A payment may be valid for at most this long. The limit is needed because the gateway can give up
+a batch that fails to settle only after all of the batch's payments have expired."""
 
 REJECT_MS: Final = 3_600_000
 """The gateway rejects a payer's `exact` payments for this long after one has failed on chain,
@@ -69,7 +68,8 @@ because each failure costs gas.
 """
 
 TIMEOUT_SECONDS: Final = 720
-"""The payment validity that offers require: the longest answer time plus two minutes to settle."""
+"""Offers ask for a payment that is valid this long: the longest answer, plus 2 minutes to
+settle."""
 
 SETTLE_SECONDS: Final = 20.0
 """The time to wait for a settlement before reporting it as pending."""
@@ -88,7 +88,7 @@ _FAILED_SIMULATION: Final = "invalid_exact_evm_transaction_simulation_failed"
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ExactScheme:
-    """Handles x402 `exact` payments to this gateway's clusters and, as facilitator, to others.
+    """Handles x402 `exact` payments to this gateway's clusters. Also settles for other servers.
 
     `domain` is the stablecoin's EIP-712 domain. `gateway` is the account that settles payments.
     `pay_to` maps each cluster to its payment address (`X402Settler.pay_to`).
@@ -158,7 +158,8 @@ class ExactScheme:
         await self._require_affordable_gas()
 
     async def _require_affordable_gas(self) -> None:
-        """Reject payments while the base fee is above the cap: they would settle too late."""
+        """Reject payments while the base fee is above the gateway's cap, as settling would
+        stall."""
         fee, limit = (await self.client.block()).base_fee, self.batch_settler.sender.max_fee_per_gas
         if fee > limit:
             raise PaymentRefused(
@@ -238,9 +239,8 @@ class ExactScheme:
             )
 
     async def _require_creditable(self, authorization: Authorization) -> None:
-        """Reject payments for clusters while deposits are paused: unused amounts could not be
-        returned.
-        """
+        """Reject a payment to a cluster while deposits are paused. The unused part of a payment is
+        returned as a deposit, which would fail."""
         paused_until = await self.payments.inflow_paused_until()
         if self.clock.now() < paused_until and authorization.to in self._cluster_of:
             raise PaymentRefused(
@@ -252,9 +252,8 @@ class ExactScheme:
             )
 
     async def _require_signature(self, signed: ExactPayment) -> None:
-        """Check the payer's signature. The stablecoin itself verifies the signature of a contract
-        account.
-        """
+        """Check the payer's signature. If the payer is a contract account, the check is left to the
+        stablecoin."""
         payer = signed.authorization.payer
         if not self._has_valid_signature(signed) and not await self.client.code_at(payer):
             if signed.may_be_undeployed:
@@ -311,8 +310,8 @@ class ExactScheme:
     def authorization_of(self, payment: Payment) -> Authorization | None:
         """Return the payment's authorisation if the payer's own key signed it, else None.
 
-        A contract account's signature is not checked here, because it can be verified only before
-        the payment is settled. Raises PaymentRefused for a malformed payment.
+        A contract account always gives None. Its signature can be verified only before settlement,
+        and this method may run afterwards. Raises PaymentRefused for a malformed payment.
         """
         try:
             signed = ExactPayment.from_payload(payment.payload)
@@ -356,8 +355,8 @@ class ExactScheme:
         return taken
 
     async def _require_reliable(self, payer: Address, now_ms: int) -> None:
-        """Reject a payer whose payment recently failed on chain. Simulation alone is no defence,
-        because a contract account can pass it and still fail the settlement."""
+        """Reject a payer if one of its payments recently failed on chain. Simulating is not enough,
+        because a contract account can pass the simulation and then make the settlement fail."""
         for failed in await self.store.failed(payer, now_ms - REJECT_MS):
             if failed.reason in (NOT_MOVED, CANCELLED):
                 again_at = (failed.taken_at_ms + REJECT_MS) // 1_000 + 1
@@ -401,8 +400,10 @@ class ExactScheme:
         *,
         model_id: Digest = NO_MODEL,
     ) -> AcceptedPayment:
-        """Settle a payment before its usage is known. `release` must follow within a day.
-        `model_id` is the registered model that will be used, if any.
+        """Settle a payment before its usage is known.
+
+        Call `release` within a day. After that, anybody can forward the whole payment to the
+        cluster. `model_id` is the registered model that will be used, if any.
         """
         await self.store.schedule(authorization, SettlementKind.AHEAD, model_id=model_id)
         return await self.batch_settler.outcome(authorization, seconds)
@@ -410,8 +411,8 @@ class ExactScheme:
     async def facilitate(
         self, payment: Payment, offer: Offer, seconds: float = SETTLE_SECONDS
     ) -> AcceptedPayment:
-        """Settle a payment for another server's request, as fully used. Repeated calls settle it
-        once. The authorisation's digest serves as the receipt hash. Raises PaymentRefused."""
+        """Settle a payment in full, on behalf of another server. Calling this again is harmless. As
+        there is no receipt, the authorisation's digest replaces its hash. Raises PaymentRefused."""
         known = await self._known(payment)
         if known is not None:
             # It was ordered before, or it pays for a request here, which determines its usage.

@@ -44,7 +44,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 @dataclass(frozen=True)
 class Mode:
-    """The options that control sending and printing. The console sets its own `output`."""
+    """The options that control sending and printing. The interactive console sets `output`."""
 
     yes: bool = False
     dry_run: bool = False
@@ -60,8 +60,8 @@ class _Stopped(Exception):
 
 
 class Run(Observer):
-    """One run of a command: gives it the platform and account, sends its plans and prints its
-    output. If `asks` is False, plans are sent without confirmation."""
+    """The context of one running command. It provides the platform and the account, sends plans,
+    and prints output. If `asks` is False, plans are sent without confirmation."""
 
     def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
         self.platform = platform
@@ -129,10 +129,12 @@ class Run(Observer):
     ) -> Sent:
         """Show a plan, ask for confirmation, and send it.
 
-        A plan without steps prints its note and returns an empty result. With `--dry-run` or
-        `--from`, the command ends here. The callback `first` does off-chain work after the
-        confirmation and before the steps. It runs even without steps, but never with `--dry-run`.
-        The callback `recheck` raises if the plan became invalid while the user was deciding.
+        With `--dry-run` or `--from`, nothing is sent and the command ends here. If the plan has no
+        steps, its note is printed and the result is empty.
+
+        The callback `recheck` must raise if the plan became invalid while the user was deciding.
+        The callback `first` does off-chain work after the confirmation, before the first step. It
+        also runs for a plan without steps, but never with `--dry-run`.
         """
         self._is_again, self._first, self._recheck = again, first, recheck
         mode = self.mode
@@ -195,7 +197,7 @@ class Run(Observer):
         self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
 
     def _show_plan(self, plan: Plan) -> None:
-        """Print a plan. An investment's summary and risks come last, above the question."""
+        """Print a plan. For an investment, the summary and risks come last, next to the prompt."""
         is_first = self._accepted is None
         review = Review.of(plan) if is_first and (plan.summary or plan.invests_in) else None
         self._show_terms(review.details if review else plan.terms)
@@ -216,7 +218,7 @@ class Run(Observer):
                 self.warn(f"  {term}")
 
     def _ask(self, terms: Iterable[str]) -> None:
-        """Ask for confirmation, unless an earlier answer covered these terms."""
+        """Ask for confirmation, unless the user has already accepted these terms."""
         if self.asks and not self.has_accepted(terms):
             ask_to_sign()
         self._accepted = {*(self._accepted or ()), *terms}
@@ -244,13 +246,13 @@ class Run(Observer):
     # -- output -----------------------------------------------------------------------------------
 
     def say(self, text: str, **fields: object) -> None:
-        """Print a result. With `--json`, add `fields` (in camelCase) to the document instead."""
+        """Print a result. With `--json`, the result is `fields`, whose names must be camelCase."""
         self._result |= fields
         self.messages.append(text)
         self._print(text, is_result=not self.mode.is_json)
 
     def report(self, **fields: object) -> None:
-        """Add fields to the document of `--json`, and print nothing."""
+        """Add fields to the `--json` output, without printing any text."""
         self._result |= fields
 
     def warn(self, text: str) -> None:

@@ -30,9 +30,9 @@ async def get_lease_statement(
         int, Query(ge=0, le=UINT32_MAX, description="Only hours before this epoch.")
     ] = UINT32_MAX,
 ) -> schemas.LeaseStatementModel:
-    """Returns this reporter's signed statement of the GPU time that a lease did not receive. It
-    covers up to 168 unsettled hours that are final on chain. Once a quorum of reporters has signed
-    it, `Leases.settle` refunds the missing time.
+    """Returns this reporter's signed statement of the GPU time that a lease did not receive. The
+    statement covers up to 168 hours that are final on chain but not settled yet. Given the same
+    statement from a quorum of reporters, `Leases.settle` refunds the rent for the missing time.
 
     The signature is EIP-712, in the domain ("Rackstream Leases", "1", chain id, Leases):
     `Statement(uint256 leaseId,uint32 fromEpoch,uint32 untilEpoch,uint64 missingGpuSeconds)`.

@@ -1,4 +1,4 @@
-"""The checks of a batch against the chain; `ingest` lists all checks."""
+"""Checks a batch of samples against the chain. For a batch's other checks, see `ingest`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from rackstream.store.samples.batches import MAX_SPAN_MS
 from rackstream.types import UINT32_MAX, ClusterId, Epoch
 
 FUTURE_TOLERANCE_MS: Final = 60_000
-"""The maximum lead of an agent's clock over the reporter's."""
+"""An agent's clock may run ahead of the reporter's clock by at most this much."""
 
 # The last epoch that the contracts can represent.
 _MAX_MS: Final = UINT32_MAX * EPOCH_MS
@@ -73,8 +73,8 @@ class ChainChecks:
 
     async def _check_agent(self, batch: PackedBatch) -> tuple[int, int]:
         """Check that the agent of an empty batch has registered GPUs, now or in the batch's hour.
-        An agent can start before its registration, and deliver the empty batches of that time
-        afterwards."""
+        Having GPUs now is enough, because an agent may sign empty batches before it is registered,
+        and deliver them afterwards."""
         for epoch in (epoch_at_ms(self._clock.now_ms()), epoch_at_ms(batch.through_ms)):
             roster = await self._roster(batch.cluster_id, epoch)
             if own := roster.gpu_ids(batch.account):

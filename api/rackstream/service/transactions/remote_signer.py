@@ -1,12 +1,12 @@
 """A remote signer over JSON-RPC: Web3Signer, a Clef proxy, or Anvil.
 
-Reports are sent as EIP-712 typed data and transactions field by field, so the signer sees what it
-signs and can apply rules. Its answers are not trusted: every signature is recovered, and every
-field of a transaction compared, before anything is used.
+The signer gets readable data, so that it can apply rules: EIP-712 typed data for a report, and the
+separate fields for a transaction. Its answers are not trusted. Each signature must recover to the
+expected account, and each signed transaction must match the request in every field.
 
-The method for typed data has two names: Web3Signer has `eth_signTypedData`, with the data as a
-string, and others have `eth_signTypedData_v4`. Both are tried until one succeeds, and only that one
-is used afterwards.
+Signers differ in their method for typed data. Web3Signer has `eth_signTypedData`, which takes the
+data as a string. Others have `eth_signTypedData_v4`. The client tries both methods, and from then
+on uses the one that worked.
 """
 
 from __future__ import annotations
@@ -60,7 +60,8 @@ class SignerUnavailable(Unavailable):
 
 
 class SignerRefused(Unavailable):
-    """The remote signer refused to sign. It is retried, since its operator may yet allow it."""
+    """The remote signer refused to sign. The request is retried, as the signer's rules may
+    change."""
 
     code = "signer-refused"
 
@@ -93,8 +94,8 @@ class RemoteSigner:
     ) -> None:
         """Create the client. `url` may contain HTTP Basic credentials, which are never shown.
 
-        `certificate_file` has the client's certificate and private key, if the signer requires
-        them. Raises KeyRefused if the file has no such pair.
+        If the signer requires mutual TLS, `certificate_file` must hold the client's certificate and
+        private key. Raises KeyRefused if the file lacks either.
         """
         self.address = address
         self._host = host_of(url)
@@ -210,8 +211,7 @@ class RemoteSigner:
     def _track_failure(self, *, is_signing: bool) -> Iterator[None]:
         """Update `failure` with the outcome, and log when the signer's state changes.
 
-        A refusal to sign stays until a signature succeeds; other successful requests do not clear
-        it.
+        After a refusal to sign, only a successful signature clears `failure`.
         """
         before = self.failure
         try:

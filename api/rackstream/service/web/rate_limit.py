@@ -4,11 +4,11 @@ Paid requests need no limit, since each one costs the client money. A rejected r
 service something, but the client nothing. Each client IP therefore has an allowance of rejected
 requests. While the allowance is used up, all requests from that IP get 429.
 
-The allowance refills with time. Each paid request also adds one to it, because many clients first
-send an unpaid request to get the price.
+The allowance refills with time. Many clients send an unpaid request to learn the price before each
+paid one. So each paid request also gives one request back to the allowance.
 
-Behind a proxy, the client IP is the one that the proxy reports (`X-Forwarded-For`), if uvicorn
-trusts the proxy (`FORWARDED_ALLOW_IPS`; a proxy on the same machine is always trusted).
+Behind a trusted proxy, the client IP comes from `X-Forwarded-For`. The trusted proxies are those in
+uvicorn's variable `FORWARDED_ALLOW_IPS`. By default, only a proxy on the same machine is trusted.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def mark_unpaid(request: Request) -> None:
 
 
 class Allowance:
-    """A rate limiter per client: `per_second` requests, with bursts of BURST_SECONDS' worth."""
+    """Allows each client `per_second` requests a second. It can save up BURST_SECONDS of these."""
 
     def __init__(self, per_second: int, now: Callable[[], float] = time.monotonic) -> None:
         self._step = 1 / per_second

@@ -1,4 +1,4 @@
-"""Store whether an answer broke off before its end. Unknown for those served before."""
+"""Store whether an answer was cut off. For answers served before this migration, it is unknown."""
 
 from __future__ import annotations
 
