@@ -8,6 +8,7 @@ import rackstream.cli.cluster_revenue
 import rackstream.features.income.commands
 import rackstream.features.outlooks.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
+from rackstream.formatting import price
 from rackstream.kit.cli.options import cluster_argument
 
 if TYPE_CHECKING:
@@ -32,7 +33,6 @@ async def list_clusters(run: Run) -> None:
     from rackstream.features.notices.reader import NoticeReader
     from rackstream.features.outlooks.reader import OutlookReader
     from rackstream.features.trades.reader import TradeCache
-    from rackstream.formatting import price
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)

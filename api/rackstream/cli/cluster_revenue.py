@@ -8,6 +8,7 @@ import click
 
 from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.options import cluster_argument
+from rackstream.types import ClusterId
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -31,7 +32,6 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
     """Show unbilled GPU time and income from related parties, by the hour."""
     from rackstream.audit.revenue_auditor import RevenueAuditor
     from rackstream.features.income.tables import quality_table
-    from rackstream.types import ClusterId
 
     auditor = RevenueAuditor(run.platform, ClusterId(cluster_id))
     audited = await auditor.hours(hours)

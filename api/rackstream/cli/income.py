@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.errors import TransactionRefused
 from rackstream.features.income.commands import income, owner_option
+from rackstream.formatting import price
 from rackstream.kit.cli.options import ID, Wallet
 
 if TYPE_CHECKING:
@@ -45,12 +47,10 @@ async def claim(
     This includes income, proceeds of a sale, loan payments, refunds and outbid bids.
     """
     from rackstream.chain.plan import Plan
-    from rackstream.errors import TransactionRefused
     from rackstream.features.income.plans import claims
     from rackstream.features.income.reader import newest_block
     from rackstream.features.portfolios.account import AccountReader
     from rackstream.features.portfolios.claims import paid_dues, plan_dues
-    from rackstream.formatting import price
 
     platform, owner = run.platform, owner or run.address
     shares = {number: await platform.share(number) for number in cluster_ids}
@@ -82,8 +82,6 @@ def _say_claims(
     run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
 ) -> bool:
     """Print the payouts of `owner`'s income from the events called `name`. False if none exist."""
-    from rackstream.formatting import price
-
     claims = []
     for cluster_id, share in shares.items():
         for event in sent.events(share, name):

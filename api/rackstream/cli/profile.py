@@ -11,6 +11,7 @@ import click
 
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import json_option
+from rackstream.redaction import redacted
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.profiles import Profiles
@@ -126,8 +127,6 @@ def remove(name: str) -> None:
 
 
 def _described(stored: Profiles, name: str) -> dict[str, object]:
-    from rackstream.redaction import redacted
-
     chosen = stored.named(name)
     return {
         "name": name,

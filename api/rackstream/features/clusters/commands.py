@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.formatting import utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, Reference, UtcTime, Wallet, cluster_argument
+from rackstream.redaction import host_of
+from rackstream.types import EPOCH_SECONDS, Address
 
 if TYPE_CHECKING:
     from rackstream.features.clusters.spec_changes import Change
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address
 
 cluster = Noun("cluster", "See clusters; register, run and retire them.")
 
@@ -67,8 +70,6 @@ def write_template(gpu: str, count: int, offering: bool) -> None:
 
     If this folder has a gpus.json, the file refers to it and takes the number of GPUs from it.
     """
-    from datetime import UTC, datetime
-
     from rackstream.config_files import read_json
     from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
     from rackstream.features.clusters import gpu_models, template
@@ -121,7 +122,6 @@ async def register(
     """
     from rackstream.features.clusters import cluster_file, gpu_manifests, held_chips, plans
     from rackstream.features.clusters.reader.registry import find_registered
-    from rackstream.redaction import host_of
 
     if path is None and not changes:
         raise click.UsageError("name the cluster's file with --file")
@@ -209,8 +209,6 @@ async def go_live(
     """
     from rackstream.features.clusters import gpu_manifests, plans
     from rackstream.features.clusters.reader.registry import late_test_warning
-    from rackstream.formatting import utc
-    from rackstream.types import EPOCH_SECONDS
 
     if manifest is not None and reporter is None:
         raise click.UsageError("--gpus needs --reporter")

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.errors import Conflict
 from rackstream.features.clusters.commands import cluster
+from rackstream.formatting import SECONDS_A_DAY, counted, price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -47,7 +49,6 @@ owner_option = click.option("--owner", type=Wallet(), help="The holder. Default:
 async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> None:
     """Pay out a holder's part of a retired cluster's proceeds."""
     from rackstream.features.income.plans.claims import plan_proceeds_claim
-    from rackstream.formatting import price
 
     owner = owner or run.address
     sent = await run.send(await plan_proceeds_claim(run.platform, run.address, cluster_id, owner))
@@ -82,7 +83,6 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
     from rackstream.chain.views import IncomeKind
     from rackstream.domain.signing.codec import to_hex
     from rackstream.features.income.plans.waterfall import plan_payment
-    from rackstream.formatting import price
 
     plan = await plan_payment(
         run.platform, run.address, cluster_id, amount, IncomeKind[kind.upper()], reference
@@ -158,12 +158,10 @@ async def import_statement(
     --raw`, or any table with date, amount and reference. Lines that any account has already paid
     are skipped.
     """
-    from rackstream.errors import Conflict
     from rackstream.features.income.plans.imports import plan_import, require_importer
     from rackstream.features.income.statement_file import read_statement
     from rackstream.features.income.statements.comparison import compare, read_payments
     from rackstream.features.income.statements.table import Choices
-    from rackstream.formatting import SECONDS_A_DAY, price
 
     platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
     verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
@@ -191,8 +189,6 @@ async def import_statement(
 
 def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
     """Print how the statement was read, and which amounts are skipped, already paid or due."""
-    from rackstream.formatting import counted, price
-
     notes = list(summary)
     notes += [f"{own} was paid as {other!r}." for own, other in found.renamed.items()]
     for text in (*notes, *(f"warning: {text}" for text in found.changed)):
@@ -223,7 +219,6 @@ async def distribute(run: Run, cluster_id: int) -> None:
     The operator gets the running cost up to now. Later cost is paid from later income.
     """
     from rackstream.features.income.plans.waterfall import plan_distribution
-    from rackstream.formatting import price
 
     sent = await run.send(await plan_distribution(run.platform, run.address, cluster_id))
     split = sent.events(run.platform.waterfall, "IncomeDistributed")[0].fields
@@ -243,7 +238,6 @@ async def distribute(run: Run, cluster_id: int) -> None:
 async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> None:
     """Withdraw a cluster's running cost for final hours, as far as income has covered it."""
     from rackstream.features.income.plans.waterfall import plan_cost_withdrawal
-    from rackstream.formatting import price
 
     payee = payee or run.address
     sent = await run.send(await plan_cost_withdrawal(run.platform, run.address, cluster_id, payee))
@@ -296,7 +290,6 @@ async def draw_reserve(
     Repeating the command with the same amount, payee and reference sends nothing.
     """
     from rackstream.features.income.plans.waterfall import plan_reserve_draw
-    from rackstream.formatting import price
 
     plan = await plan_reserve_draw(run.platform, run.address, cluster_id, amount, payee, reference)
     if await run.send(plan):
@@ -305,8 +298,6 @@ async def draw_reserve(
 
 
 async def say_reserve(run: Run, cluster_id: int) -> None:
-    from rackstream.formatting import price
-
     await run.platform.cluster(cluster_id)
     state = await run.platform.waterfall.state(cluster_id)
     usd6 = state.reserve_assigned - state.reserve_drawn
@@ -330,7 +321,6 @@ async def deposit_proceeds(
     """Deposit the proceeds of a retired cluster's sale or insurance for its final holders."""
     from rackstream.chain.views import ProceedsKind
     from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
-    from rackstream.formatting import price
 
     plan = await plan_proceeds_deposit(
         run.platform, run.address, cluster_id, amount, ProceedsKind[kind.upper()], reference

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.errors import ContractReverted, NoStatement
+from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     ID,
@@ -19,11 +22,11 @@ from rackstream.kit.cli.options import (
     again_option,
     cluster_argument,
 )
+from rackstream.types import BPS, Address
 
 if TYPE_CHECKING:
     from rackstream.domain.telemetry.gpu_set import GpuSet
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address
 
 GPUS: Final = click.IntRange(1, 1_000_000)
 HOURS: Final = click.IntRange(1, 43_800)
@@ -131,7 +134,6 @@ async def offer(
     from rackstream.features.leases import plans
     from rackstream.features.leases.contract import Leases
     from rackstream.features.leases.reader.book import OFFER_ID_DIGITS
-    from rackstream.types import BPS
 
     end_fee_bps, finer = divmod(end_fee, _MILLIONTHS_A_BPS)
     if finer or end_fee_bps > BPS:
@@ -186,12 +188,9 @@ async def rent(
     again: bool,
 ) -> None:
     """Rent GPUs and pay in advance. The contract holds the rent until the hours are settled."""
-    from dataclasses import replace
-
     from rackstream.config_files import sha256_of
     from rackstream.features.leases import files, plans
     from rackstream.features.leases.contract import Leases
-    from rackstream.formatting import price
 
     if ssh_key is not None and run.mode.sender is not None:
         raise click.UsageError("with --from, rent first, then use `lease set-key` for --ssh-key")
@@ -278,11 +277,9 @@ async def transfer(run: Run, lease_id: int, to: Address) -> None:
 @click.option("--overdue", is_flag=True, help="Count hours older than 14 days as delivered.")
 async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bool) -> None:
     """Refund a lease's missing GPU time, and pay the rest to the cluster. Keepers do so daily."""
-    from rackstream.errors import ContractReverted, NoStatement
     from rackstream.features.leases import descriptions, plans, schemas
     from rackstream.features.leases.contract import Leases
     from rackstream.features.leases.reader.book import read_book
-    from rackstream.formatting import price
 
     if bool(reporter) == overdue:
         raise click.UsageError("give either --reporter for each reporter, or --overdue")

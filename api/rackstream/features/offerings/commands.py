@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.errors import ChainError
 from rackstream.features.offerings.payment_options import WantedPayment, payment_options
+from rackstream.formatting import counted, price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_argument
 
@@ -39,7 +41,6 @@ _prospectus_option: Final = click.option(
 async def list_offerings(run: Run) -> None:
     """List all offerings with price, progress and state."""
     from rackstream.chain.plan import NEXT_BLOCK
-    from rackstream.errors import ChainError
     from rackstream.features.clusters.reader.figures import cluster_page
     from rackstream.features.income.reader import newest_block
     from rackstream.features.offerings.messages import OfferingPage
@@ -126,7 +127,6 @@ async def subscribe(
         read_terms,
         require_prospectus,
     )
-    from rackstream.formatting import counted, price
 
     platform = run.platform
     found = await read_offering(platform, cluster_id)
@@ -151,7 +151,6 @@ async def unsubscribe(run: Run, cluster_id: int) -> None:
     This is possible until two days before subscriptions close.
     """
     from rackstream.features.offerings import plans
-    from rackstream.formatting import counted, price
 
     sent = await run.send(await plans.unsubscribe(run.platform, run.address, cluster_id))
     contract = plans.offering_of(run.platform, cluster_id)
@@ -298,7 +297,6 @@ async def allot(run: Run, cluster_id: int) -> None:
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
     from rackstream.features.shares.contract import HoldingRefusal
-    from rackstream.formatting import counted
 
     sent = await run.send(await plans.allot(run.platform, run.address, cluster_id))
     contract, issued, refused = plans.offering_of(run.platform, cluster_id), [], []
@@ -331,7 +329,6 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import read_offering
     from rackstream.features.offerings.reader.vehicles import vehicle_of
-    from rackstream.formatting import price
 
     platform, paid = run.platform, 0
     arguments = platform, run.address, cluster_id
@@ -361,7 +358,6 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
     Until then, sponsor and trustee can have it paid to another supplier.
     """
     from rackstream.features.offerings import plans
-    from rackstream.formatting import price
 
     wanted = WantedPayment(amount, total)
     returned = await plans.returned_by(run.platform, cluster_id, run.address)
@@ -374,8 +370,6 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
 
 
 def _say_refunds(run: Run, sent: Sent) -> None:
-    from rackstream.formatting import price
-
     refunds = []
     for event in sent.events(run.platform.contract("Offering"), "InvestorRefunded"):
         refunds.append({name: event.fields[name] for name in ("investor", "payee", "amountUsd6")})

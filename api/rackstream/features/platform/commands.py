@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from rackstream.formatting import price, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import SixDecimals, Wallet
 
@@ -84,7 +85,6 @@ async def resume(run: Run) -> None:
 
 async def say_pauses(run: Run) -> None:
     from rackstream.features.platform.reader import read_pauses
-    from rackstream.formatting import utc
 
     entrances = await read_pauses(run.platform)
     for entrance in entrances:
@@ -101,7 +101,6 @@ async def say_pauses(run: Run) -> None:
 async def mint(run: Run, wallet: Address, usd6: int) -> None:
     """Give a wallet test dollars. This works only on a platform that uses them."""
     from rackstream.features.platform import plans
-    from rackstream.formatting import price
 
     await run.send(await plans.mint(run.platform, run.address, wallet, usd6))
     run.say(f"{price(usd6)} minted to {wallet}", amountUsd6=usd6)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from rackstream.formatting import counted, price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, SixDecimals, Wallet
 
@@ -34,8 +36,6 @@ async def view(
 
     Default: your account.
     """
-    from dataclasses import replace
-
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.features.income.reader import newest_block
     from rackstream.features.income.schemas import portfolio_answer
@@ -129,7 +129,6 @@ async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name:
     from rackstream.features.portfolios.plans import Purchase, PurchasePlanner
     from rackstream.features.portfolios.reader import PortfolioReader
     from rackstream.features.portfolios.schemas import purchase_answer
-    from rackstream.formatting import counted, price
 
     planner = PurchasePlanner(PortfolioReader(run.platform))
     purchase = Purchase(run.address, dollars, operator_cap, max_premium, name)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     InputFile,
@@ -140,7 +141,6 @@ async def leave(run: Run) -> None:
 async def withdraw_bond(run: Run) -> None:
     """Withdraw your bond, 14 days after `reporter bond leave`."""
     from rackstream.features.reporters.plans import reporters
-    from rackstream.formatting import price
 
     sent = await run.send(await reporters.withdraw_bond(run.platform, run.address))
     (event,) = sent.events(run.platform.contract("ReporterRegistry"), "BondWithdrawn")
@@ -296,7 +296,6 @@ async def expire(run: Run, cluster_id: int, epoch: int) -> None:
 async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
     """Collect the penalty from the reporters that signed wrong figures."""
     from rackstream.features.reporters.plans import disputes
-    from rackstream.formatting import price
 
     sent = await run.send(await disputes.penalise(run.platform, run.address, cluster_id, epoch))
     for event in sent.events(run.platform.contract("Disputes"), "SignerPenalised"):
@@ -313,7 +312,6 @@ async def prove_equivocation(run: Run, evidence: Path) -> None:
     """
     from rackstream.config_files import read_text
     from rackstream.features.reporters.plans import disputes
-    from rackstream.formatting import price
 
     entry = read_text(evidence).encode()
     sent = await run.send(await disputes.prove_equivocation(run.platform, run.address, entry))
@@ -332,7 +330,6 @@ async def prove_equivocation(run: Run, evidence: Path) -> None:
 async def pay_rewards(run: Run, wallet: Address | None) -> None:
     """Pay out a wallet's rewards and returned bonds. Default: yours."""
     from rackstream.features.reporters.plans import disputes
-    from rackstream.formatting import price
 
     wallet = wallet or run.address
     sent = await run.send(await disputes.pay_rewards(run.platform, run.address, wallet))

@@ -8,13 +8,13 @@ import click
 
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import SHARES, SixDecimals, Wallet, again_option, cluster_argument
+from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.contract import ShareLoanId
     from rackstream.features.share_loans.plans.context import ShareLoanContext
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address
 
 share_loan = Noun("share-loan", "Borrow or lend against shares.")
 
@@ -35,7 +35,6 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     """List the offers and the open loans against a cluster's shares."""
     from rackstream.chain.contracts import ZERO_ADDRESS
     from rackstream.features.share_loans import schemas, tables
-    from rackstream.types import ClusterId
 
     await run.platform.cluster(cluster_id)
     context = await _open(run, ZERO_ADDRESS)

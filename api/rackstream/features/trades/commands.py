@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.formatting import UNIT
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     SHARES,
@@ -133,7 +134,6 @@ async def _trade(
     from rackstream.features.trades.messages import describe_outcome
     from rackstream.features.trades.orders import Order, cost_of, units_of
     from rackstream.features.trades.plans import OfferDraft
-    from rackstream.formatting import UNIT
 
     if (shares is None) == (dollars is None):
         raise click.UsageError("give either --shares or --dollars")

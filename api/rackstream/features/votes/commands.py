@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,11 +15,11 @@ from rackstream.features.loans.commands.consents import (
 )
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import DOCUMENT_HELP, Reference, Wallet, cluster_argument
+from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
     from rackstream.chain.signer import Sent
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address
 
 vote = Noun("vote", "Vote with your shares: replace operator or sponsor, and answer changes.")
 
@@ -49,7 +50,6 @@ async def waiting(run: Run, owner: Address | None) -> None:
     from rackstream.features.votes.messages import describe_waiting
     from rackstream.features.votes.reader import VoteReader
     from rackstream.features.votes.schemas import due_votes_answer
-    from rackstream.types import ClusterId
 
     platform, owner = run.platform, owner or run.address
     block = await platform.client.block()
@@ -105,8 +105,6 @@ async def propose(
     replace the operator, give both --operator and --dismiss-operator. Other changes also need the
     consent of sponsor and trustee.
     """
-    from functools import partial
-
     from rackstream.features.votes import plans
 
     wanted: list[plans.Answer | plans.TrusteeRequest] = [
@@ -154,8 +152,6 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
     """Make the holders the sponsor, so they can vote. For contract releases 0.2.0 and 0.3.0."""
-    from functools import partial
-
     from rackstream.features.loans.messages.calls import describe_state, short_id
     from rackstream.features.loans.reader.vehicles import find_call
     from rackstream.features.offerings.reader.vehicles import vehicle_of

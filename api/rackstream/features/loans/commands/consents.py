@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.errors import ContractReverted
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -128,8 +130,6 @@ async def requested_calls(
     run: Run, cluster_id: int, changes: Mapping[str, Any]
 ) -> list[VehicleCall]:
     """Build a call for each change option that the user gave."""
-    from functools import partial
-
     from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT
     from rackstream.features.loans.plans import calls
 
@@ -236,7 +236,6 @@ async def draw_reserve(
 @_call_argument
 async def execute(run: Run, cluster_id: int, call_id: str) -> None:
     """Execute a pending call, once everybody who must agree has agreed."""
-    from rackstream.errors import ContractReverted
     from rackstream.features.loans.plans import consents
 
     plan = await consents.execute(run.platform, run.address, cluster_id, call_id)

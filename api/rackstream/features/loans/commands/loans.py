@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from rackstream.errors import NotFound
 from rackstream.features.loans.commands.consents import send_consent
 from rackstream.features.offerings.payment_options import WantedPayment, payment_options
+from rackstream.formatting import price, shares
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -52,7 +54,6 @@ async def list_loans(run: Run) -> None:
 @cluster_argument
 async def view(run: Run, cluster_id: int) -> None:
     """Show a cluster's loans: their coverage ratios, past payments and repayment schedules."""
-    from rackstream.errors import NotFound
     from rackstream.features.loans import schemas, tables
     from rackstream.features.loans.reader.loans import read_loans
     from rackstream.features.loans.reader.vehicles import pending_calls
@@ -94,7 +95,6 @@ async def fund(
     """
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, lent_by, offered_vehicle_of
-    from rackstream.formatting import price, shares
 
     wanted, platform = WantedPayment(amount, total), run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
@@ -120,7 +120,6 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
     """Pay out a lender's part of the repayments, from all loans of a cluster."""
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facilities_of, offered_vehicle_of
-    from rackstream.formatting import price
 
     lender, paid = owner or run.address, 0
     sent = await run.send(await lending.claim(run.platform, run.address, cluster_id, lender))
@@ -245,7 +244,6 @@ async def repay(
     """
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, offered_vehicle_of, repaid_by
-    from rackstream.formatting import price
 
     wanted, platform = WantedPayment(amount, total), run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from rackstream.features.payments.commands.payments import total
+from rackstream.formatting import price, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     InputFile,
@@ -18,10 +19,10 @@ from rackstream.kit.cli.options import (
     Wallet,
     cluster_argument,
 )
+from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address
 
 _OWNER: Final = "the model's owner"
 _FLEET: Final = click.Path(dir_okay=False, path_type=Path)
@@ -109,7 +110,6 @@ async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | Non
     from rackstream.config_files import read_json
     from rackstream.domain.payments.model_statement import SignedModelStatement
     from rackstream.features.payments import fleet_file, plans, reader
-    from rackstream.formatting import utc
 
     content = read_json(statement)
     draft = await plans.draft_statement(run.platform, run.address, name, content)
@@ -132,7 +132,6 @@ async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | Non
 async def payout(run: Run, name: str, owner: Address | None) -> None:
     """Pay a model's payee all royalties that it is owed."""
     from rackstream.features.payments import plans, reader
-    from rackstream.formatting import price
 
     payee = (await reader.read_model(run.platform, owner or run.address, name)).pay_to
     sent = await run.send(await plans.pay_royalties(run.platform, run.address, payee))
@@ -221,7 +220,6 @@ async def quote(
     """
     from rackstream.domain.payments.prices import Price, Quote, SignedQuote
     from rackstream.features.payments import fleet_file, messages, plans
-    from rackstream.types import ClusterId
 
     gpus = tuple((uuids or "").replace(",", " ").split())
     if gpus and upstream is None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.formatting import price, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     ID,
@@ -58,7 +59,6 @@ async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> No
     The same deposit within 24 hours needs --again.
     """
     from rackstream.features.payments import plans
-    from rackstream.formatting import price
 
     sent = await run.send(await plans.deposit(run.platform, run.address, usd6, payer), again=again)
     arrived = total(run, sent, "Deposited")
@@ -70,7 +70,6 @@ async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> No
 async def request_withdrawal(run: Run, usd6: int) -> None:
     """Request a withdrawal, which you can make one to two days later. Request 0 to cancel it."""
     from rackstream.features.payments import plans
-    from rackstream.formatting import utc
 
     sent = await run.send(await plans.request_withdrawal(run.platform, run.address, usd6))
     (event,) = sent.events(run.platform.contract("InferencePayments"), "WithdrawalRequested")
@@ -85,7 +84,6 @@ async def request_withdrawal(run: Run, usd6: int) -> None:
 async def withdraw(run: Run) -> None:
     """Withdraw the amount that you requested one to two days ago."""
     from rackstream.features.payments import plans
-    from rackstream.formatting import price
 
     paid = total(run, await run.send(await plans.withdraw(run.platform, run.address)), "Withdrawn")
     run.say(f"{price(paid)} withdrawn", amountUsd6=paid)
@@ -96,7 +94,6 @@ async def withdraw(run: Run) -> None:
 async def release_lock(run: Run, payer: Address | None) -> None:
     """Return money to a balance that a gateway locked but did not collect in time."""
     from rackstream.features.payments import plans
-    from rackstream.formatting import price
 
     if sent := await run.send(await plans.release_locks(run.platform, run.address, payer)):
         released = total(run, sent, "Released")

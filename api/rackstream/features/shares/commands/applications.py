@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
+from rackstream.formatting import utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import json_option, option_group
 
@@ -83,8 +84,6 @@ def _ask(
 ) -> None:
     """Send a request to the admission service, and print the applications that it returns."""
     import httpx
-
-    from rackstream.formatting import utc
 
     url = f"{service.rstrip('/')}/v1/applications{path}"
     headers = {b"Authorization": b"Bearer " + b"".join(token_file.read_bytes().split())}

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import Wallet, option_group
 
@@ -110,7 +111,6 @@ async def admit(
     """Admit a wallet: confirm which investor owns it, so that it can receive shares."""
     from rackstream.domain.signing.codec import to_hex
     from rackstream.features.shares import contract, messages, plans, reader
-    from rackstream.formatting import SECONDS_A_DAY
 
     person = given_investor_id(investor_id, reference, salt)
     if person is None:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from rackstream.formatting import shares
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import SHARES, UtcTime, Wallet, again_option, cluster_argument
 
@@ -55,7 +56,6 @@ async def create(
 ) -> None:
     """Pledge shares to a contract. You keep their votes, and any income that you do not assign."""
     from rackstream.features.shares import plans
-    from rackstream.formatting import shares
 
     if (assign is None) != (payee is None):
         raise click.UsageError("--assign and --payee need each other")
@@ -83,7 +83,6 @@ async def release(
 ) -> None:
     """Release shares that were pledged to you, or an expired pledge to another taker."""
     from rackstream.features.shares import plans
-    from rackstream.formatting import shares
 
     if expired is None:
         plan = await plans.release(run.platform, run.address, cluster_id, owner, amount)

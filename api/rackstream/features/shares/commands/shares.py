@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.formatting import shares, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -57,7 +58,6 @@ async def issue(
     """
     from rackstream.features.shares import plans
     from rackstream.features.shares.allocations import read_allocations
-    from rackstream.formatting import shares
 
     if path is not None and wallet is None and amount is None:
         allocations = read_allocations(path, layout, run.connection.find_signer)
@@ -192,7 +192,6 @@ async def create_freeze(
 ) -> None:
     """Freeze shares at once. The freeze expires unless the trustee confirms it in time."""
     from rackstream.features.shares import contract, messages, plans
-    from rackstream.formatting import utc
 
     if (amount is None) != whole:
         raise click.UsageError("either --shares or --whole is required")
@@ -230,7 +229,6 @@ async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
 async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -> None:
     """Unfreeze some or all of a wallet's frozen shares."""
     from rackstream.features.shares import plans
-    from rackstream.formatting import shares
 
     await run.send(await plans.lift_freeze(run.platform, run.address, cluster_id, wallet, amount))
     run.say(f"{shares(amount)} shares of {wallet} remain frozen", frozen=amount)
