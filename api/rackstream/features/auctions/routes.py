@@ -14,7 +14,7 @@ from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.auctions.schemas import AuctionAnswer, auction_answer
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
@@ -81,10 +81,10 @@ async def get_withdraw(request: Request, address: str, clusters: str) -> Respons
     return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], bidder)
 
 
-@routes.api("/v1/clusters/{id}/auction", AuctionAnswer, "Get a cluster's auction", 404)
-async def get_auction(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/auction", "Get a cluster's auction", 404)
+async def get_auction(request: Request, cluster_id: ClusterIdPath) -> AuctionAnswer:
     """The auction's bids and end, the recipients of the price, and the bidders' refunds."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     sale = await site.get(AuctionReader).sale(reading.known(cluster_id), reading.block)
-    return answer(request, auction_answer(reading.block, cluster_id, sale))
+    return auction_answer(reading.block, cluster_id, sale)

@@ -14,7 +14,7 @@ from rackstream.features.clusters.schemas import (
     cluster_answer,
     clusters_answer,
 )
-from rackstream.kit.web.api import AfterQuery, ClusterIdPath, LastEventId, LimitQuery, answer
+from rackstream.kit.web.api import AfterQuery, ClusterIdPath, LastEventId, LimitQuery
 from rackstream.kit.web.event_streams import EventStreams, FollowedState
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
@@ -22,19 +22,21 @@ from rackstream.kit.web.site import site_of
 routes: Final = Routes(Path(__file__).parent, "clusters")
 
 
-@routes.api("/v1/clusters", ListedClusters, "List clusters")
-async def get_clusters(request: Request, after: AfterQuery = 0, limit: LimitQuery = 50) -> Response:
+@routes.api("/v1/clusters", "List clusters")
+async def get_clusters(
+    request: Request, after: AfterQuery = 0, limit: LimitQuery = 50
+) -> ListedClusters:
     """Clusters are sorted by id. New ones appear at the end, so earlier pages never change."""
     reading = await site_of(request).get(ChainReader).latest()
     found = await reading.clusters(after, limit)
-    return answer(request, clusters_answer(reading.block, reading.cluster_count, after, found))
+    return clusters_answer(reading.block, reading.cluster_count, after, found)
 
 
-@routes.api("/v1/clusters/{id}", ClusterAnswer, "Get a cluster", 404)
-async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}", "Get a cluster", 404)
+async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> ClusterAnswer:
     """Returns the holders' income, the GPUs' measured work, and the specification."""
     reading = await site_of(request).get(ChainReader).latest()
-    return answer(request, cluster_answer(reading.block, await reading.cluster(cluster_id)))
+    return cluster_answer(reading.block, await reading.cluster(cluster_id))
 
 
 @routes.events("/v1/clusters/{id}/events", "Follow a cluster", 404)

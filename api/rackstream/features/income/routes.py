@@ -31,7 +31,6 @@ from rackstream.kit.web.api import (
     CursorQuery,
     LastEventId,
     LimitQuery,
-    answer,
 )
 from rackstream.kit.web.event_streams import EventStreams, FollowedState
 from rackstream.kit.web.index import index_for_api, index_for_page
@@ -79,26 +78,22 @@ async def payments_page(request: Request, address: str, before: str | None = Non
 
 
 @routes.api(
-    "/v1/clusters/{id}/waterfall",
-    WaterfallAnswer,
-    "Get the split of a cluster's income",
-    404,
-    tag="clusters",
+    "/v1/clusters/{id}/waterfall", "Get the split of a cluster's income", 404, tag="clusters"
 )
-async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response:
+async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> WaterfallAnswer:
     """Returns the total income assigned so far to operator, loans, reserve and holders."""
     reading = await site_of(request).get(ChainReader).latest()
     cluster, tranches = await reading.waterfall(cluster_id)
-    return answer(request, waterfall_answer(reading.block, cluster, tranches))
+    return waterfall_answer(reading.block, cluster, tranches)
 
 
-@routes.api("/v1/portfolio/{address}", PortfolioAnswer, "Get an address's portfolio", 400)
-async def get_portfolio(request: Request, address: AddressPath) -> Response:
+@routes.api("/v1/portfolio/{address}", "Get an address's portfolio", 400)
+async def get_portfolio(request: Request, address: AddressPath) -> PortfolioAnswer:
     """Returns an address's shares and income in each cluster. The list may be empty."""
     owner = parse_address(address, "address")
     reading = await site_of(request).get(ChainReader).latest()
     page = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
-    return answer(request, portfolio_answer(reading.block, page))
+    return portfolio_answer(reading.block, page)
 
 
 @routes.events("/v1/portfolio/{address}/events", "Follow a portfolio", 400)
@@ -120,12 +115,7 @@ async def get_portfolio_events(
 
 
 @routes.api(
-    "/v1/portfolio/{address}/payments",
-    PaymentsAnswer,
-    "List payouts to an address",
-    400,
-    404,
-    reads_chain=False,
+    "/v1/portfolio/{address}/payments", "List payouts to an address", 400, 404, reads_chain=False
 )
 async def get_payments(
     request: Request,
@@ -135,35 +125,30 @@ async def get_payments(
     sales: Annotated[
         bool, Query(description="Also list sales of shares, as the page does.")
     ] = False,
-) -> Response:
+) -> PaymentsAnswer:
     """Lists the newest payments first. A new payment does not shift the pages that follow."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
     found = await queries.payments(owner, before=before, limit=limit + 1, sales=sales)
-    return answer(request, payments_answer(position, owner, found, limit))
+    return payments_answer(position, owner, found, limit)
 
 
 @routes.api(
-    "/v1/portfolio/{address}/income",
-    IncomeAnswer,
-    "List an address's income by day",
-    400,
-    404,
-    reads_chain=False,
+    "/v1/portfolio/{address}/income", "List an address's income by day", 400, 404, reads_chain=False
 )
 async def get_income(
     request: Request,
     address: AddressPath,
     days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="Number of days.")] = 30,
     last: Annotated[date | None, Query(description="The last day to list. Default: today.")] = None,
-) -> Response:
+) -> IncomeAnswer:
     """Days are in UTC. Today's income is counted up to the block that the response names."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     _check_day(last, position.time)
     found = await queries.account_days(owner, days, last, until=position)
-    return answer(request, income_answer(position, owner, found))
+    return income_answer(position, owner, found)
 
 
 def _check_day(last: date | None, now: int) -> None:

@@ -28,7 +28,7 @@ from rackstream.features.leases.schemas import (
     price_index_answer,
 )
 from rackstream.formatting import add_up_in_cents
-from rackstream.kit.web.api import AddressPath, BeforeQuery, LimitQuery, answer
+from rackstream.kit.web.api import AddressPath, BeforeQuery, LimitQuery
 from rackstream.kit.web.fields import parse_whole
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
@@ -125,25 +125,24 @@ async def get_end_lease(request: Request, lease: str) -> Response:
     return await simulated_step(request, plans.plan_end, parse_id(lease))
 
 
-@routes.api("/v1/portfolio/{address}/leases", HeldLeasesAnswer, "List an address's leases", 400)
+@routes.api("/v1/portfolio/{address}/leases", "List an address's leases", 400)
 async def get_held_leases(
     request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
-) -> Response:
+) -> HeldLeasesAnswer:
     """Returns the leases that an address holds, newest first."""
     holder = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     held = await site_of(request).get(LeaseCache).leases_of(block, holder)
     earlier = [lease for lease in held if lease.lease_id < before]
-    found = HeldLeasesAnswer(
+    return HeldLeasesAnswer(
         block=answer_block(block),
         next=earlier[limit - 1].lease_id if len(earlier) > limit else None,
         leases=[listed_lease(block.time, lease) for lease in earlier[:limit]],
     )
-    return answer(request, found)
 
 
-@routes.api("/v1/leases/{id}", LeaseAnswer, "Get a lease", 404)
-async def get_lease(request: Request, lease_id: _LeaseId) -> Response:
+@routes.api("/v1/leases/{id}", "Get a lease", 404)
+async def get_lease(request: Request, lease_id: _LeaseId) -> LeaseAnswer:
     """The lease's terms, each settlement with its refund, and announced curtailments."""
     cache = site_of(request).get(LeaseCache)
     block = (await site_of(request).get(ChainReader).latest()).block
@@ -151,17 +150,17 @@ async def get_lease(request: Request, lease_id: _LeaseId) -> Response:
     lease = book.lease(lease_id)
     deferred = book.owed_usd6.get(lease.holder, 0)
     curtailments = await cache.curtailments(block, lease)
-    return answer(request, lease_answer(block, lease, deferred, curtailments))
+    return lease_answer(block, lease, deferred, curtailments)
 
 
-@routes.api("/v1/index", PriceIndexAnswer, "Get the GPU price index")
+@routes.api("/v1/index", "Get the GPU price index")
 async def get_index(
     request: Request,
     model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",
     region: Annotated[str, Query(max_length=32, description="Default: all together.")] = "",
-) -> Response:
+) -> PriceIndexAnswer:
     """Returns the median price of recent leases, weighted by GPU-hours, and the leases used. Leases
     of related parties do not count."""
     block = (await site_of(request).get(ChainReader).latest()).block
     prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
-    return answer(request, price_index_answer(block, prices))
+    return price_index_answer(block, prices)

@@ -32,7 +32,7 @@ from rackstream.features.loans.reader.vehicles import find_call, spare_of
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
@@ -133,12 +133,12 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
 
 
-@routes.api("/v1/clusters/{id}/loans", LoansAnswer, "List a cluster's loans", 404)
-async def get_loans(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/loans", "List a cluster's loans", 404)
+async def get_loans(request: Request, cluster_id: ClusterIdPath) -> LoansAnswer:
     """Returns debt, schedule, loan to value, debt service coverage, and pending calls."""
     cache = site_of(request).get(LoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans(reading, cluster_id)
     calls = await cache.pending_calls(reading, cluster_id)
     known = ClusterId(cluster_id)
-    return answer(request, loans_answer(reading.block, known, loans, calls))
+    return loans_answer(reading.block, known, loans, calls)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from fastapi import Request, Response
+from fastapi import Request
 
 from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
@@ -17,7 +17,7 @@ from rackstream.features.notices.schemas import (
     listed_protections,
     notices_answer,
 )
-from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 from rackstream.schemas import answer_block
@@ -25,23 +25,23 @@ from rackstream.schemas import answer_block
 routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
 
-@routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "List a cluster's notices", 404)
-async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/notices", "List a cluster's notices", 404)
+async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> NoticesAnswer:
     """Returns the cluster's warnings and deadlines. Show them to anybody about to invest."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     notices = await site.get(NoticeReader).read(reading, cluster_id)
-    return answer(request, notices_answer(reading.block, notices))
+    return notices_answer(reading.block, notices)
 
 
-@routes.api("/v1/clusters/{id}/protections", ProtectionsAnswer, "List investors' protections", 404)
+@routes.api("/v1/clusters/{id}/protections", "List investors' protections", 404)
 async def get_protections(
     request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
-) -> Response:
+) -> ProtectionsAnswer:
     """Returns five checks of how holders or lenders are protected. The topics are proof of the
     GPUs, rights, income, order of payment, and exit. The list is empty if the cluster has ended or
     has no shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     found = listed_protections(await site.get(NoticeReader).protections(reading, cluster_id, party))
-    return answer(request, ProtectionsAnswer(block=answer_block(reading.block), protections=found))
+    return ProtectionsAnswer(block=answer_block(reading.block), protections=found)

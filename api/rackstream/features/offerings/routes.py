@@ -21,7 +21,7 @@ from rackstream.features.offerings.schemas import (
     offering_answer,
     offerings_answer,
 )
-from rackstream.kit.web.api import AfterQuery, LimitQuery, answer
+from rackstream.kit.web.api import AfterQuery, LimitQuery
 from rackstream.kit.web.fields import bare_number
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, site_of
@@ -89,10 +89,10 @@ async def _page(reading: BlockReader, found: OfferingReading) -> OfferingPage:
     return OfferingPage(found, await cluster_page(reading, found.cluster_id), reading.block.time)
 
 
-@routes.api("/v1/offerings", ListedOfferings, "List offerings")
+@routes.api("/v1/offerings", "List offerings")
 async def get_offerings(
     request: Request, after: AfterQuery = 0, limit: LimitQuery = 50
-) -> Response:
+) -> ListedOfferings:
     """Offerings are sorted by cluster id. The list is empty if the deployment has no Offering."""
     cache = site_of(request).get(OfferingCache)
     reading = await site_of(request).get(ChainReader).latest()
@@ -101,11 +101,11 @@ async def get_offerings(
     found = await cache.offerings(reading, following[:limit])
     shown = [await _page(reading, cluster_id) for cluster_id in found]
     last = following[limit - 1] if len(following) > limit else None
-    return answer(request, offerings_answer(reading.block, len(offered), last, shown))
+    return offerings_answer(reading.block, len(offered), last, shown)
 
 
-@routes.api("/v1/offerings/{clusterId}", OfferingAnswer, "Get an offering", 404)
-async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> Response:
+@routes.api("/v1/offerings/{clusterId}", "Get an offering", 404)
+async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> OfferingAnswer:
     """Returns the terms, subscriptions, escrow, and how much of the hardware is accepted."""
     cache = site_of(request).get(OfferingCache)
     reading = await site_of(request).get(ChainReader).latest()
@@ -115,4 +115,4 @@ async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> Res
     page = await _page(reading, found)
     terms = (await cache.term_sheet(reading.block, found)).terms()
     file = await site_of(request).get(DocumentFolder).prospectus(cluster_id, found.terms.prospectus)
-    return answer(request, offering_answer(reading.block, page, terms, file.url if file else None))
+    return offering_answer(reading.block, page, terms, file.url if file else None)

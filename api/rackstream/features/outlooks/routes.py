@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Final
 
-from fastapi import Query, Request, Response
+from fastapi import Query, Request
 
 from rackstream.errors import InvalidInput
 from rackstream.features.clusters.outlook import (
@@ -26,7 +26,7 @@ from rackstream.features.outlooks.schemas import (
     outlook_answer,
     payers_answer,
 )
-from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
@@ -81,7 +81,7 @@ async def _read(request: Request, cluster_id: int) -> Prospects:
     return await site.get(OutlookReader).read(await site.get(ChainReader).latest(), cluster_id)
 
 
-@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "Get the expected return", 400, 404)
+@routes.api("/v1/clusters/{id}/outlook", "Get the expected return", 400, 404)
 async def get_outlook(
     request: Request,
     cluster_id: ClusterIdPath,
@@ -90,18 +90,18 @@ async def get_outlook(
     utilisation: Annotated[str, Query(description="Hours sold, in per cent.")] = "",
     resale: Annotated[str, Query(description="Dollars a GPU, after the last month.")] = "",
     change: Annotated[str, Query(alias="rentChange", description="Per cent a year.")] = "",
-) -> Response:
+) -> OutlookAnswer:
     """Returns the expected return in three cases: rents stay flat, or fall by 10 % or 20 % a year.
     With `rentChange`, it returns only that case."""
     found = await _read(request, cluster_id)
     outlook = found.outlook.assuming(
         price=price, rent=rent, utilisation=utilisation, resale=resale, rent_change=change
     )
-    return answer(request, outlook_answer(outlook, found))
+    return outlook_answer(outlook, found)
 
 
-@routes.api("/v1/clusters/{id}/payers", PayersAnswer, "Get a cluster's income sources", 404)
-async def get_payers(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/payers", "Get a cluster's income sources", 404)
+async def get_payers(request: Request, cluster_id: ClusterIdPath) -> PayersAnswer:
     """Returns the last 30 days' income by source, compared with the GPUs' work. Also lists who
     holds the cluster's offices."""
-    return answer(request, payers_answer(await _read(request, cluster_id)))
+    return payers_answer(await _read(request, cluster_id))

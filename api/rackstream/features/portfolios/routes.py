@@ -38,7 +38,7 @@ from rackstream.features.portfolios.schemas import (
 from rackstream.features.trades.messages import TradeRefused
 from rackstream.features.trades.routes import parse_takes
 from rackstream.formatting import short
-from rackstream.kit.web.api import AddressPath, answer
+from rackstream.kit.web.api import AddressPath
 from rackstream.kit.web.fields import parse_dollars, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, site_of
@@ -133,41 +133,39 @@ async def get_purchase(
     return await next_step(request, replace(plan, later=()) if is_batch(request) else plan)
 
 
-@routes.api(
-    "/v1/portfolio/{address}/valuation", ValuationAnswer, "Get value and concentration", 400
-)
+@routes.api("/v1/portfolio/{address}/valuation", "Get value and concentration", 400)
 async def get_valuation(
     request: Request,
     address: AddressPath,
     currency: Annotated[
         str, Query(max_length=10, description="Also convert to this currency, such as EUR or BTC.")
     ] = "",
-) -> Response:
+) -> ValuationAnswer:
     """Returns the book value of an address's shares, in total and by operator, region and model."""
     site, owner = site_of(request), parse_address(address, "address")
     rates, reading = await rates_of(site, currency), await site.get(ChainReader).latest()
     reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
     account = await reader.accounts.read(reading, owner)
     valuation = await reader.valuation(reading, account, rates, now)
-    return answer(request, valuation_answer(reading.block, valuation))
+    return valuation_answer(reading.block, valuation)
 
 
-@routes.api("/v1/portfolio/{address}/positions", PositionsAnswer, "List positions", 400)
-async def get_positions(request: Request, address: AddressPath) -> Response:
+@routes.api("/v1/portfolio/{address}/positions", "List positions", 400)
+async def get_positions(request: Request, address: AddressPath) -> PositionsAnswer:
     """Returns the cost, worth and gain of each holding, their total, and the address's trades."""
     site, owner = site_of(request), parse_address(address, "address")
     reader, reading = site.get(PortfolioReader), await site.get(ChainReader).latest()
     account = await reader.accounts.read(reading, owner)
-    return answer(request, positions_answer(account, await reader.positions(reading, account)))
+    return positions_answer(account, await reader.positions(reading, account))
 
 
-@routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "List an address's notices", 400)
-async def get_notices(request: Request, address: AddressPath) -> Response:
+@routes.api("/v1/portfolio/{address}/notices", "List an address's notices", 400)
+async def get_notices(request: Request, address: AddressPath) -> NoticesAnswer:
     """Returns the warnings and deadlines for an address and its clusters, cached for up to a
     minute. `/portfolio/{address}/notices.atom` and `.ics` serve them as a feed and a calendar."""
     polls = site_of(request).get(NoticePolls)
     account, notices = await polls.get(parse_address(address, "address"))
-    return answer(request, notices_answer(account.block, notices))
+    return notices_answer(account.block, notices)
 
 
 @routes.page("/portfolio/{address}/notices.{kind}")
@@ -191,12 +189,7 @@ async def get_feed(request: Request, address: str, kind: str) -> Response:
 
 
 @routes.api(
-    "/v1/portfolio/{address}/purchase-plan",
-    PurchaseAnswer,
-    "Plan a purchase across clusters",
-    400,
-    404,
-    409,
+    "/v1/portfolio/{address}/purchase-plan", "Plan a purchase across clusters", 400, 404, 409
 )
 async def get_purchase_plan(
     request: Request,
@@ -209,11 +202,11 @@ async def get_purchase_plan(
         int, Query(ge=0, le=MAX_PREMIUM_PERCENT, description="Per cent above book value, at most.")
     ] = 50,
     name: Annotated[str, Query(max_length=200, description="Tells purchases apart.")] = "",
-) -> Response:
+) -> PurchaseAnswer:
     """The trades that `rackstream portfolio buy` would make at the newest block, final or not."""
     buyer, budget = parse_address(address, "address"), parse_dollars(dollars, "dollars")
     purchase = Purchase(buyer, budget, cap, premium, name)
-    return answer(request, purchase_answer(await _planner(site_of(request)).propose(purchase)))
+    return purchase_answer(await _planner(site_of(request)).propose(purchase))
 
 
 def _purchase(buyer: Address, dollars: str, cap: str, premium: str, name: str) -> Purchase:

@@ -44,7 +44,6 @@ from rackstream.kit.web.api import (
     BeforeQuery,
     ClusterIdPath,
     LimitQuery,
-    answer,
 )
 from rackstream.kit.web.fields import (
     parse_dollars,
@@ -260,62 +259,49 @@ def _cluster_id(request: Request) -> int:
         return parse_clusters(request.query_params.get("clusters", ""))[0]
 
 
-@routes.api(
-    "/v1/clusters/{id}/share-loan-offers",
-    ShareLoanOffersAnswer,
-    "List offers of share loans",
-    404,
-)
+@routes.api("/v1/clusters/{id}/share-loan-offers", "List offers of share loans", 404)
 async def get_share_loan_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
-) -> Response:
+) -> ShareLoanOffersAnswer:
     """Returns the open offers to lend against a cluster's shares: public ones, then reserved ones,
     then unfunded ones, each by rate. Pages read at different blocks can overlap or leave a gap."""
     reading = await site_of(request).get(ChainReader).latest()
     cache = site_of(request).get(ShareLoanCache)
     offers = await cache.offers_in(reading.block, reading.known(cluster_id))
-    found = ShareLoanOffersAnswer(
+    return ShareLoanOffersAnswer(
         block=answer_block(reading.block),
         total=len(offers),
         next=_next(after + limit, len(offers)),
         offers=[listed_offer(offer) for offer in offers[after : after + limit]],
     )
-    return answer(request, found)
 
 
-@routes.api("/v1/clusters/{id}/share-loans", ShareLoansAnswer, "List a cluster's share loans", 404)
+@routes.api("/v1/clusters/{id}/share-loans", "List a cluster's share loans", 404)
 async def get_share_loans(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
-) -> Response:
+) -> ShareLoansAnswer:
     """Returns the loans against a cluster's shares: in auction, called, running, then repaid. Pages
     read at different blocks can overlap or leave a gap. For the cluster's debt, see `/loans`."""
     cache = site_of(request).get(ShareLoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans_in(reading.block, reading.known(cluster_id))
     positions = await cache.positions(reading.block, loans[after : after + limit])
-    found = ShareLoansAnswer(
+    return ShareLoansAnswer(
         block=answer_block(reading.block),
         total=len(loans),
         next=_next(after + limit, len(loans)),
         share_loans=[listed_loan(position) for position in positions],
     )
-    return answer(request, found)
 
 
-@routes.api(
-    "/v1/clusters/{id}/share-loans/{address}",
-    ShareLoanAnswer,
-    "Get a share loan",
-    400,
-    404,
-)
+@routes.api("/v1/clusters/{id}/share-loans/{address}", "Get a share loan", 400, 404)
 async def get_share_loan(
     request: Request,
     cluster_id: ClusterIdPath,
     address: AddressPath,
     before: BeforeQuery = UINT32_MAX,
     limit: LimitQuery = 50,
-) -> Response:
+) -> ShareLoanAnswer:
     """The newest loan of the borrower `address`, and a page of its events."""
     borrower = parse_address(address, "address")
     reading = await site_of(request).get(ChainReader).latest()
@@ -325,24 +311,18 @@ async def get_share_loan(
         raise NotFound(f"{borrower} has no loan in cluster {cluster_id}", value=borrower)
     entries = position.history.entries
     numbers = range(min(before - 1, len(entries)), 0, -1)[:limit]
-    found = ShareLoanAnswer(
+    return ShareLoanAnswer(
         **dict(listed_loan(position)),
         block=answer_block(reading.block),
         next=numbers[-1] if numbers and numbers[-1] > 1 else None,
         events=[listed_event(number, entries[number - 1]) for number in numbers],
     )
-    return answer(request, found)
 
 
-@routes.api(
-    "/v1/portfolio/{address}/share-loans",
-    AccountShareLoansAnswer,
-    "List an account's share loans",
-    400,
-)
+@routes.api("/v1/portfolio/{address}/share-loans", "List an account's share loans", 400)
 async def get_account_share_loans(
     request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
-) -> Response:
+) -> AccountShareLoansAnswer:
     """Returns the loans that this investor's wallets took, then those that this address gave.
 
     Both are sorted like a cluster's loans. Pages read at different blocks can overlap or leave a
@@ -353,7 +333,7 @@ async def get_account_share_loans(
     own = await cache.loans_of(block, account)
     loans = own.borrowed + own.lent
     positions = await cache.positions(block, loans[after : after + limit])
-    found = AccountShareLoansAnswer(
+    return AccountShareLoansAnswer(
         block=answer_block(block),
         deferred_usd6=str((await cache.book(block)).owed_usd6.get(account, 0)),
         total=len(loans),
@@ -366,7 +346,6 @@ async def get_account_share_loans(
             for place, position in enumerate(positions, after)
         ],
     )
-    return answer(request, found)
 
 
 def _next(end: int, total: int) -> int | None:

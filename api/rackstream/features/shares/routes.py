@@ -13,7 +13,7 @@ from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.shares.schemas import HoldersAnswer, holders_answer
 from rackstream.index.queries import HolderPlace
-from rackstream.kit.web.api import ClusterIdPath, CursorQuery, LimitQuery, answer
+from rackstream.kit.web.api import ClusterIdPath, CursorQuery, LimitQuery
 from rackstream.kit.web.index import index_for_api, index_for_page
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, site_of
@@ -42,10 +42,10 @@ async def holders_page(request: Request, cluster_id: str, after: str | None = No
     )
 
 
-@routes.api("/v1/clusters/{id}/holders", HoldersAnswer, "List a cluster's holders", 400, 404)
+@routes.api("/v1/clusters/{id}/holders", "List a cluster's holders", 400, 404)
 async def get_holders(
     request: Request, cluster_id: ClusterIdPath, after: CursorQuery = None, limit: LimitQuery = 50
-) -> Response:
+) -> HoldersAnswer:
     """Returns the holders, largest first. All pages show the state at the first page's block."""
     queries, reader = index_for_api(site_of(request)), site_of(request).get(ChainReader)
     known = (await reader.latest()).known(cluster_id)
@@ -54,4 +54,4 @@ async def get_holders(
     if place is not None and place.block > position.number:
         raise OutOfRange("after", place.block, 0, position.number)
     page = await queries.holders(known, after=place, limit=limit)
-    return answer(request, holders_answer(await reader.block(page.block), known, page))
+    return holders_answer(await reader.block(page.block), known, page)

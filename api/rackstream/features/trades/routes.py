@@ -31,7 +31,7 @@ from rackstream.features.trades.schemas import (
 )
 from rackstream.features.trades.yields import PricedCluster, read_prices
 from rackstream.index.queries import IndexQueries
-from rackstream.kit.web.api import AfterQuery, BeforeQuery, ClusterIdPath, LimitQuery, answer
+from rackstream.kit.web.api import AfterQuery, BeforeQuery, ClusterIdPath, LimitQuery
 from rackstream.kit.web.fields import parse_dollars, parse_price, parse_shares
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, since_block, site_of
@@ -153,53 +153,51 @@ async def get_cancel_offer(request: Request, address: str, offer: str = "") -> R
     return await next_step(request, await _planner(request).cancel(maker, chosen(offer)))
 
 
-@routes.api("/v1/clusters/{id}/offers", ShareOffersAnswer, "List open offers", 404)
+@routes.api("/v1/clusters/{id}/offers", "List open offers", 404)
 async def get_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
-) -> Response:
+) -> ShareOffersAnswer:
     """Returns sell offers, then buy offers. Each side has public, then reserved, then unfunded
     offers, the best price first. Pages of different blocks can overlap or leave a gap."""
     reading = await site_of(request).get(ChainReader).latest()
     book = await site_of(request).get(TradeCache).offers(reading.block, reading.known(cluster_id))
     offering = await site_of(request).get(OfferingCache).offering(reading, cluster_id)
-    found = ShareOffersAnswer.from_record(
+    return ShareOffersAnswer.from_record(
         block=answer_block(reading.block),
         total=len(book),
         next=after + limit if after + limit < len(book) else None,
         offers=[listed_offer(offer) for offer in book[after : after + limit]],
         promises=offering.promises.holders if offering else (),
     )
-    return answer(request, found)
 
 
-@routes.api("/v1/clusters/{id}/trades", TradesAnswer, "List trades", 404)
+@routes.api("/v1/clusters/{id}/trades", "List trades", 404)
 async def get_trades(
     request: Request,
     cluster_id: ClusterIdPath,
     before: BeforeQuery = UINT32_MAX,
     limit: LimitQuery = 50,
-) -> Response:
+) -> TradesAnswer:
     """Returns the trades of a cluster's shares, newest first."""
     cache = site_of(request).get(TradeCache)
     reading = await site_of(request).get(ChainReader).latest()
     trades = await cache.trades(reading.block, reading.known(cluster_id), limit, before)
-    found = TradesAnswer(
+    return TradesAnswer(
         block=answer_block(reading.block),
         next=trades[-1].number if trades and trades[-1].number > 1 else None,
         trades=[listed_trade(trade) for trade in trades],
     )
-    return answer(request, found)
 
 
-@routes.api("/v1/clusters/{id}/yield", YieldAnswer, "Get a share's price and yield", 404)
-async def get_yield(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/yield", "Get a share's price and yield", 404)
+async def get_yield(request: Request, cluster_id: ClusterIdPath) -> YieldAnswer:
     """Returns a share's price and yield. The yield is the holders' income of the last 30 days,
     scaled to a year and divided by the price of all shares. For a younger cluster, or on a server
     without a database, the period begins when the cluster went live."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     priced = await priced_cluster(site, reading, reading.known(cluster_id))
-    return answer(request, yield_answer(reading.block, priced))
+    return yield_answer(reading.block, priced)
 
 
 def _planner(request: Request) -> TradePlanner:

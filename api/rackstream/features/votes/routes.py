@@ -29,7 +29,7 @@ from rackstream.features.votes.schemas import (
     due_votes_answer,
     votes_answer,
 )
-from rackstream.kit.web.api import AddressPath, ClusterIdPath, answer
+from rackstream.kit.web.api import AddressPath, ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import parse_clusters, simulated_step
@@ -143,21 +143,21 @@ async def get_execute(request: Request, clusters: str, proposal: str) -> Respons
     return await simulated_step(request, plans.execute, parse_clusters(clusters)[0], proposal)
 
 
-@routes.api("/v1/clusters/{id}/votes", VotesAnswer, "List a cluster's proposals", 404)
-async def get_votes(request: Request, cluster_id: ClusterIdPath) -> Response:
+@routes.api("/v1/clusters/{id}/votes", "List a cluster's proposals", 404)
+async def get_votes(request: Request, cluster_id: ClusterIdPath) -> VotesAnswer:
     """The cluster's proposals, each with its calls, its effect in dollars and its votes."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     votes = await site.get(VoteReader).votes(reading.known(cluster_id), reading.block)
-    return answer(request, votes_answer(reading.block, cluster_id, votes))
+    return votes_answer(reading.block, cluster_id, votes)
 
 
-@routes.api("/v1/portfolio/{address}/votes", DueVotesAnswer, "List a holder's open votes", 400)
-async def get_due_votes(request: Request, address: AddressPath) -> Response:
+@routes.api("/v1/portfolio/{address}/votes", "List a holder's open votes", 400)
+async def get_due_votes(request: Request, address: AddressPath) -> DueVotesAnswer:
     """Returns the proposals for which an address has yet to delegate or to vote."""
     site, owner = site_of(request), parse_address(address, "address")
     reading = await site.get(ChainReader).latest()
     held = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
     ids = [row.cluster.reading.id for row in held.rows]
     waiting = await site.get(VoteReader).waiting_for(owner, ids, reading.block)
-    return answer(request, due_votes_answer(reading.block, waiting))
+    return due_votes_answer(reading.block, waiting)

@@ -6,12 +6,14 @@ is a new final block.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Coroutine
 from hashlib import sha256
 from http import HTTPStatus
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 from fastapi import Header, Path, Query, Request, Response
-from pydantic import BaseModel
+from fastapi.responses import StreamingResponse
+from fastapi.routing import APIRoute
 
 from rackstream.types import UINT32_MAX
 
@@ -43,15 +45,24 @@ CursorQuery = Annotated[
 ]
 
 
-def answer(request: Request, model: BaseModel) -> Response:
-    """The model as JSON; 304 if `If-None-Match` names its ETag."""
-    body = model.model_dump_json(by_alias=True).encode()
-    etag = f'"{sha256(body).hexdigest()[:32]}"'
-    # The browser may cache the answer, but must revalidate it each time.
-    headers = {"ETag": etag, "Cache-Control": "no-cache"}
-    if _is_known(etag, request.headers.get("if-none-match", "")):
-        return Response(status_code=HTTPStatus.NOT_MODIFIED, headers=headers)
-    return Response(body, media_type="application/json", headers=headers)
+class CachedRoute(APIRoute):
+    """A route that adds an ETag to its JSON, and answers 304 if `If-None-Match` names it."""
+
+    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+        handle = super().get_route_handler()
+
+        async def answer(request: Request) -> Response:
+            response = await handle(request)
+            if isinstance(response, StreamingResponse):
+                return response
+            etag = f'"{sha256(response.body).hexdigest()[:32]}"'
+            if _is_known(etag, request.headers.get("if-none-match", "")):
+                response = Response(status_code=HTTPStatus.NOT_MODIFIED)
+            # The browser may cache the answer, but must revalidate it each time.
+            response.headers.update({"ETag": etag, "Cache-Control": "no-cache"})
+            return response
+
+        return answer
 
 
 def _is_known(etag: str, if_none_match: str) -> bool:

@@ -10,8 +10,8 @@ from typing import Any, Final, TypeVar
 
 from fastapi import APIRouter, Response
 from fastapi.responses import HTMLResponse
-from pydantic import BaseModel
 
+from rackstream.kit.web.api import CachedRoute
 from rackstream.kit.web.event_streams import MEDIA_TYPE
 from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
@@ -38,7 +38,7 @@ class Routes:
         self.wallets = APIRouter(
             prefix="/portfolio/{address}", route_class=WalletRoute, include_in_schema=False
         )
-        self.rest = APIRouter()
+        self.rest = APIRouter(route_class=CachedRoute)
         self._tag = tag
 
     @cached_property
@@ -55,15 +55,9 @@ class Routes:
         return self.wallets.get(path)
 
     def api(
-        self,
-        path: str,
-        model: type[BaseModel],
-        summary: str,
-        *errors: int,
-        tag: str = "",
-        reads_chain: bool = True,
+        self, path: str, summary: str, *errors: int, tag: str = "", reads_chain: bool = True
     ) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a REST route. Its handler returns an instance of `model` by calling `answer`.
+        """Declare a REST route. Its handler returns a JSON model, which its return type names.
 
         `errors` are the route's own HTTP error statuses, for the API's documentation. 422 and 503
         are always added, and so is 502 if `reads_chain` is true.
@@ -76,13 +70,7 @@ class Routes:
 
         def add(endpoint: _Endpoint) -> _Endpoint:
             self.rest.head(path, include_in_schema=False)(endpoint)
-            get = self.rest.get(
-                path,
-                summary=summary,
-                tags=[tag or self._tag],
-                response_model=model,
-                responses=responses,
-            )
+            get = self.rest.get(path, summary=summary, tags=[tag or self._tag], responses=responses)
             return get(endpoint)
 
         return add
