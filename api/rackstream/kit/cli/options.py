@@ -117,39 +117,26 @@ class Wallet(click.ParamType):
             self.fail(error.message, param, ctx)
 
 
-def cluster_argument(function: Function) -> Function:
-    """Add the argument `CLUSTER`, a cluster's id. Legacy commands call it `--cluster`."""
-    return click.argument("cluster_id", metavar="CLUSTER", type=ID)(function)
+cluster_argument: Final = click.argument("cluster_id", metavar="CLUSTER", type=ID)
+"""The argument `CLUSTER`, a cluster's id. Legacy commands call it `--cluster`."""
 
+cluster_option: Final = click.option(
+    "--cluster", "cluster_id", type=ID, required=True, help="Id of the cluster."
+)
+loan_option: Final = click.option(
+    "--loan",
+    "rank",
+    type=click.IntRange(1, 4),
+    help="The loan's rank: 1 is the most senior. Default: the cluster's only loan.",
+)
+epoch_option: Final = click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)
 
-def cluster_option(function: Function) -> Function:
-    return click.option(
-        "--cluster", "cluster_id", type=ID, required=True, help="Id of the cluster."
-    )(function)
+again_option: Final = click.option(
+    "--again", is_flag=True, help="Do it even if you did the same before."
+)
+"""`--again` lets the user send a plan that is marked `done_before`."""
 
-
-def loan_option(function: Function) -> Function:
-    return click.option(
-        "--loan",
-        "rank",
-        type=click.IntRange(1, 4),
-        help="The loan's rank: 1 is the most senior. Default: the cluster's only loan.",
-    )(function)
-
-
-def epoch_option(function: Function) -> Function:
-    return click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)(function)
-
-
-def again_option(function: Function) -> Function:
-    """Add `--again`, which lets the user send a plan that is marked `done_before`."""
-    return click.option("--again", is_flag=True, help="Do it even if you did the same before.")(
-        function
-    )
-
-
-def json_option(function: Function) -> Function:
-    """Add `--json` to a command that needs no chain. A `Verb` already has it."""
-    return click.option("--json", "is_json", is_flag=True, help="Print the result as JSON.")(
-        function
-    )
+json_option: Final = click.option(
+    "--json", "is_json", is_flag=True, help="Print the result as JSON."
+)
+"""`--json`, for a command that needs no chain. A `Verb` already has it."""
