@@ -7,14 +7,15 @@ Times are Unix seconds.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Protocol, Self, get_args
+from typing import Annotated, Self, get_args
 
-from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, WithJsonSchema
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, WithJsonSchema
 from pydantic.alias_generators import to_camel
 
 from rackstream.domain.signing.codec import to_hex
 
-Hash = Annotated[str, Field(pattern="^0x[0-9a-f]{64}$", examples=["0x" + "5d" * 32])]
+_FROM_BYTES = BeforeValidator(lambda value: to_hex(value) if isinstance(value, bytes) else value)
+Hash = Annotated[str, Field(pattern="^0x[0-9a-f]{64}$", examples=["0x" + "5d" * 32]), _FROM_BYTES]
 Account = Annotated[
     str,
     Field(pattern="^0x[0-9a-fA-F]{40}$", examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"]),
@@ -29,9 +30,12 @@ Bps = Annotated[int, Field(ge=0, le=10_000)]
 
 
 class Model(BaseModel):
-    """A response model; its JSON fields are in camelCase."""
+    """A response model; its JSON fields are in camelCase. A field whose type is another model also
+    accepts any object with that model's attributes, such as a `Block` for an `AnswerBlock`."""
 
-    model_config = ConfigDict(alias_generator=to_camel, populate_by_name=True, frozen=True)
+    model_config = ConfigDict(
+        alias_generator=to_camel, populate_by_name=True, frozen=True, from_attributes=True
+    )
 
     @classmethod
     def from_record(cls, *records: object, **others: object) -> Self:
@@ -61,21 +65,3 @@ class AnswerBlock(Model):
     number: int
     hash: Hash
     time: int = Field(description="Unix seconds.")
-
-
-class BlockHeader(Protocol):
-    """A block, from the chain or the index."""
-
-    @property
-    def number(self) -> int: ...
-
-    @property
-    def hash(self) -> bytes: ...
-
-    @property
-    def time(self) -> int:
-        """Unix seconds."""
-
-
-def answer_block(block: BlockHeader) -> AnswerBlock:
-    return AnswerBlock(number=block.number, hash=to_hex(block.hash), time=block.time)

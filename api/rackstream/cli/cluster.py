@@ -108,12 +108,12 @@ async def _for_investors(
 def _fields(
     priced: PricedCluster, notices: list[Notice], protections: list[Protection]
 ) -> dict[str, Any]:
-    from rackstream.features.notices.schemas import listed_notices, listed_protections
+    from rackstream.features.notices.schemas import ListedProtection, listed_notices
 
     return {
         "askUsd6": priced.quotes.ask_usd6,
         "bidUsd6": priced.quotes.bid_usd6,
         "yieldBps": priced.share_yield and priced.share_yield.bps,
         "notices": listed_notices(notices),
-        "protections": listed_protections(protections),
+        "protections": [ListedProtection.from_record(check) for check in protections],
     }

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.auctions.reader import Sale, Stage
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 
 
 class ClusterBid(Model):
@@ -52,7 +52,7 @@ class AuctionAnswer(Model):
 
 def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionAnswer:
     if sale is None:
-        return AuctionAnswer.model_validate({"block": answer_block(block), "clusterId": cluster_id})
+        return AuctionAnswer.model_validate({"block": block, "clusterId": cluster_id})
     lot, running = sale.lot, None
     if lot is not None:
         running = RunningAuction.from_record(
@@ -60,12 +60,9 @@ def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionA
         )
     return AuctionAnswer.from_record(
         sale,
-        block=answer_block(block),
+        block=block,
         auction=sale.auction.address,
         stage=sale.stage(block.time),
         running=running,
-        bids=[ClusterBid.from_record(bid) for bid in sale.bids],
-        division=SaleParts.from_record(sale.division) if sale.division else None,
-        appraisal=SaleAppraisal.from_record(sale.appraisal) if sale.appraisal else None,
         loans_in_default=list(sale.defaulted.values()),
     )

@@ -10,7 +10,7 @@ from rackstream.chain.views import Block
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.clusters.reader.figures import ClusterPage, Rate
 from rackstream.features.clusters.spec_changes import Change, Spec, shown
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Model
 from rackstream.service.web.cluster_models import Meters, Specification
 from rackstream.types import BPS
 
@@ -85,7 +85,7 @@ def clusters_answer(
     """Build one page of the cluster list. `count` is the number of all clusters."""
     last = found[-1].id if found else after
     return ListedClusters(
-        block=answer_block(block),
+        block=block,
         total=count,
         next=last if last < count else None,
         clusters=[_listed(ClusterPage(cluster, block.time)) for cluster in found],
@@ -96,12 +96,12 @@ def cluster_answer(block: Block, reading: ClusterReading) -> ClusterAnswer:
     registered, reports = reading.registered, reading.reports
     return ClusterAnswer.from_record(
         _listed(ClusterPage(reading, block.time)),
-        block=answer_block(block),
+        block=block,
         authorised_units=registered.authorised_shares,
         supply_units=reading.share.supply if reading.share else 0,
         first_epoch=registered.first_epoch,
         retired_epoch=registered.last_epoch,
-        specification=Specification.from_record(reading.spec),
+        specification=reading.spec,
         meters=Meters.from_record(
             reports.meters, is_stale=reports.is_stale, is_disputed=reports.is_disputed
         ),

@@ -16,11 +16,10 @@ from rackstream.features.income.plans.claims import plan_payee
 from rackstream.features.income.reader import portfolio_page
 from rackstream.features.income.schemas import (
     IncomeAnswer,
+    PaidIncome,
     PaymentsAnswer,
     PortfolioAnswer,
     WaterfallAnswer,
-    income_answer,
-    payments_answer,
     portfolio_answer,
     waterfall_answer,
 )
@@ -131,7 +130,15 @@ async def get_payments(
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
     found = await queries.payments(owner, before=before, limit=limit + 1, sales=sales)
-    return payments_answer(position, owner, found, limit)
+    return PaymentsAnswer(
+        block=position,
+        owner=owner,
+        next=str(found[limit - 1].position) if len(found) > limit else None,
+        payments=[
+            PaidIncome.from_record(payment, paid_at=payment.time, transaction=payment.tx_hash)
+            for payment in found[:limit]
+        ],
+    )
 
 
 @routes.api(
@@ -148,7 +155,7 @@ async def get_income(
     position = await queries.position()
     _check_day(last, position.time)
     found = await queries.account_days(owner, days, last, until=position)
-    return income_answer(position, owner, found)
+    return IncomeAnswer(block=position, owner=owner, days=found)
 
 
 def _check_day(last: date | None, now: int) -> None:

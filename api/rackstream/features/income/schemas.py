@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from datetime import date
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from pydantic import Field
 
@@ -16,16 +16,10 @@ from rackstream.schemas import (
     Account,
     AnswerBlock,
     BigInteger,
-    BlockHeader,
     Bps,
     Hash,
     Model,
-    answer_block,
 )
-from rackstream.types import Address
-
-if TYPE_CHECKING:
-    from rackstream.index.queries import AccountDay, IncomePayment
 
 
 class OperatorLevel(Model):
@@ -164,63 +158,41 @@ def waterfall_answer(
 ) -> WaterfallAnswer:
     income, spec = reading.income, reading.spec
     return WaterfallAnswer(
-        block=answer_block(block),
+        block=block,
         cluster_id=reading.id,
-        received_usd6=str(income.received),
-        undistributed_usd6=str(income.undistributed),
+        received_usd6=income.received,
+        undistributed_usd6=income.undistributed,
         operator=OperatorLevel(
-            assigned_usd6=str(income.operator_assigned),
-            earned_usd6=str(income.operator_earned),
-            escrowed_usd6=str(income.escrowed),
-            paid_usd6=str(income.operator_paid),
-            shortfall_usd6=str(income.operator_shortfall),
+            assigned_usd6=income.operator_assigned,
+            earned_usd6=income.operator_earned,
+            escrowed_usd6=income.escrowed,
+            paid_usd6=income.operator_paid,
+            shortfall_usd6=income.operator_shortfall,
         ),
         tranches=[TrancheLevel.from_record(loan, tranche=loan.address) for loan in tranches],
         reserve=ReserveLevel(
-            assigned_usd6=str(income.reserve_assigned),
-            drawn_usd6=str(income.reserve_drawn),
+            assigned_usd6=income.reserve_assigned,
+            drawn_usd6=income.reserve_drawn,
             share_bps=spec.reserve_share_bps,
-            target_usd6=str(spec.reserve_target_usd6),
+            target_usd6=spec.reserve_target_usd6,
         ),
         holders=HoldersLevel(
-            assigned_usd6=str(income.holders_assigned),
-            streamed_usd6=str(income.holders_streamed),
+            assigned_usd6=income.holders_assigned,
+            streamed_usd6=income.holders_streamed,
         ),
     )
 
 
 def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
     return PortfolioAnswer(
-        block=answer_block(block),
+        block=block,
         owner=page.owner,
-        claimable_usd6=str(page.claimable.usd6),
-        held_usd6=str(page.held),
-        claimed_usd6=str(sum(row.account.claimed_usd6 for row in page.rows)),
-        earned_usd6=str(sum(row.earned for row in page.rows)),
+        claimable_usd6=page.claimable.usd6,
+        held_usd6=page.held,
+        claimed_usd6=sum(row.account.claimed_usd6 for row in page.rows),
+        earned_usd6=sum(row.earned for row in page.rows),
         rates=income_rates(page.claimable.rates),
         holdings=[_holding(row) for row in page.rows],
-    )
-
-
-def payments_answer(
-    block: BlockHeader, owner: Address, found: Sequence[IncomePayment], limit: int
-) -> PaymentsAnswer:
-    """Build a page of at most `limit` payments. An extra entry in `found` signals a next page."""
-    shown = found[:limit]
-    return PaymentsAnswer(
-        block=answer_block(block),
-        owner=owner,
-        next=str(shown[-1].position) if len(found) > limit else None,
-        payments=[
-            PaidIncome.from_record(payment, paid_at=payment.time, transaction=payment.tx_hash)
-            for payment in shown
-        ],
-    )
-
-
-def income_answer(block: BlockHeader, owner: Address, days: Iterable[AccountDay]) -> IncomeAnswer:
-    return IncomeAnswer(
-        block=answer_block(block), owner=owner, days=[IncomeDay.from_record(day) for day in days]
     )
 
 

@@ -33,7 +33,6 @@ from rackstream.kit.web.fields import parse_whole
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import chosen, simulated_step, typed
-from rackstream.schemas import answer_block
 from rackstream.types import UINT32_MAX, Address
 
 _LeaseId = Annotated[
@@ -135,7 +134,7 @@ async def get_held_leases(
     held = await site_of(request).get(LeaseCache).leases_of(block, holder)
     earlier = [lease for lease in held if lease.lease_id < before]
     return HeldLeasesAnswer(
-        block=answer_block(block),
+        block=block,
         next=earlier[limit - 1].lease_id if len(earlier) > limit else None,
         leases=[listed_lease(block.time, lease) for lease in earlier[:limit]],
     )

@@ -10,7 +10,6 @@ from pydantic import Field
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease, LeasePhase, LeaseSettlement
-from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.features.leases.reader.curtailments import Curtailment
@@ -20,7 +19,7 @@ from rackstream.features.leases.reader.price_index import (
     WINDOW_DAYS,
     GpuPrice,
 )
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model
 from rackstream.types import EPOCH_SECONDS
 
 
@@ -143,7 +142,7 @@ def listed_offer(posted: PostedLeaseOffer, now: int, hold_reason: str | None) ->
         price_usd6=offer.price_usd6_per_gpu_hour,
         starts_at=epoch_start(posted.first_epoch(now)),
         ends_at=epoch_start(offer.until_epoch),
-        terms_hash=to_hex(offer.terms_hash) if any(offer.terms_hash) else None,
+        terms_hash=offer.terms_hash if any(offer.terms_hash) else None,
         hold_reason=hold_reason,
     )
 
@@ -164,7 +163,7 @@ def lease_answer(
     return LeaseAnswer.from_record(
         lease,
         **dict(listed_lease(block.time, lease)),
-        block=answer_block(block),
+        block=block,
         end_refund_usd6=lease.early_end.refund_usd6 if lease.early_end else 0,
         deferred_usd6=deferred_usd6,
         settlements=[settled_hours(settlement) for settlement in lease.settlements],
@@ -196,7 +195,7 @@ def settled_hours(settlement: LeaseSettlement) -> SettledHours:
 
 def price_index_answer(block: Block, prices: Sequence[GpuPrice]) -> PriceIndexAnswer:
     return PriceIndexAnswer(
-        block=answer_block(block),
+        block=block,
         window_days=WINDOW_DAYS,
         min_leases=MIN_LEASES,
         min_lessees=MIN_LESSEES,
@@ -205,11 +204,9 @@ def price_index_answer(block: Block, prices: Sequence[GpuPrice]) -> PriceIndexAn
 
 
 def _listed_price(index: GpuPrice) -> ListedGpuPrice:
-    median = index.median_usd6
     return ListedGpuPrice.from_record(
         index,
-        status="too-few" if median is None else "published",
-        median_usd6=None if median is None else str(median),
+        status="too-few" if index.median_usd6 is None else "published",
         leases=len(index.counted),
         inputs=[PriceInput.from_record(lease, block_number=lease.block) for lease in index.leases],
     )

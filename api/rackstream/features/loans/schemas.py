@@ -14,7 +14,7 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.offerings.schemas import OfferingTerm
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 from rackstream.types import Address, ClusterId
 
 OfficeName = Literal["sponsor", "trustee", "leadAgent", "holders"]
@@ -126,17 +126,16 @@ def loans_answer(
     calls: Sequence[PendingCall],
 ) -> LoansAnswer:
     """Build the answer. `reading` is None if the cluster's shares were issued directly."""
-    coverage = None if reading is None else reading.coverage
     return LoansAnswer(
-        block=answer_block(block),
+        block=block,
         cluster_id=cluster_id,
-        debt_usd6=str(reading.financing.debt_usd6 if reading else 0),
-        value_usd6=str(reading.value_usd6 if reading else 0),
+        debt_usd6=reading.financing.debt_usd6 if reading else 0,
+        value_usd6=reading.value_usd6 if reading else 0,
         loan_to_value_bps=reading.loan_to_value_bps if reading else None,
-        coverage=None if coverage is None else DebtCoverage.from_record(coverage),
+        coverage=reading.coverage if reading else None,
         loans=_loans(reading, block) if reading else [],
         waiting_calls=[waiting_call(call, reading.debts_usd6 if reading else {}) for call in calls],
-        promises=[OfferingTerm.from_record(term) for term in reading.promises] if reading else [],
+        promises=reading.promises if reading else [],
     )
 
 
@@ -163,7 +162,7 @@ def _loan(page: LoanPage, warnings: list[str]) -> ClusterLoan:
         loan=reading.address,
         is_open=page.is_open,
         paid_usd6=page.paid_usd6,
-        schedule=[DueInstalment.from_record(part) for part in page.instalments],
+        schedule=page.instalments,
         warnings=warnings,
     )
 

@@ -14,13 +14,11 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.schemas import (
     NoticesAnswer,
     ProtectionsAnswer,
-    listed_protections,
     notices_answer,
 )
 from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
-from rackstream.schemas import answer_block
 
 routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
@@ -43,5 +41,5 @@ async def get_protections(
     has no shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
-    found = listed_protections(await site.get(NoticeReader).protections(reading, cluster_id, party))
-    return ProtectionsAnswer(block=answer_block(reading.block), protections=found)
+    found = await site.get(NoticeReader).protections(reading, cluster_id, party)
+    return ProtectionsAnswer(block=reading.block, protections=found)

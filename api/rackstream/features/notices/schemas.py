@@ -9,8 +9,8 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.notices.notice import Notice
-from rackstream.features.notices.protections import Protection, Standing, Topic
-from rackstream.schemas import AnswerBlock, Model, answer_block
+from rackstream.features.notices.protections import Standing, Topic
+from rackstream.schemas import AnswerBlock, Model
 
 
 class ListedNotice(Model):
@@ -43,10 +43,6 @@ class ProtectionsAnswer(Model):
     protections: list[ListedProtection] = Field(description="The missing ones first.")
 
 
-def listed_protections(protections: Iterable[Protection]) -> list[ListedProtection]:
-    return [ListedProtection.from_record(protection) for protection in protections]
-
-
 def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:
     return [
         ListedNotice.from_record(
@@ -61,4 +57,4 @@ def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:
 
 
 def notices_answer(block: Block, notices: Iterable[Notice]) -> NoticesAnswer:
-    return NoticesAnswer(block=answer_block(block), notices=listed_notices(notices))
+    return NoticesAnswer(block=block, notices=listed_notices(notices))

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
-from pydantic import ConfigDict, Field
+from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.terms import Term
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model
 from rackstream.types import ClusterId
 
 State = Literal["open", "allotting", "sold", "settled", "failed"]
@@ -48,8 +48,6 @@ class ListedOfferings(Model):
 
 
 class OfferingTerm(Model):
-    model_config = ConfigDict(from_attributes=True)
-
     name: str
     text: str
 
@@ -76,7 +74,7 @@ def offerings_answer(
 ) -> ListedOfferings:
     """Build one page of the offering list. `following` is the cursor for the next page."""
     return ListedOfferings(
-        block=answer_block(block),
+        block=block,
         total=total,
         next=following,
         offerings=[_listed(offering) for offering in found],
@@ -92,7 +90,7 @@ def offering_answer(
         reading,
         reading.terms,
         reading.totals,
-        block=answer_block(block),
+        block=block,
         prospectus_path=prospectus_path,
         terms=terms,
         promises=reading.promises._asdict(),

@@ -10,7 +10,7 @@ from rackstream.domain.revenue.outlook import Case
 from rackstream.features.clusters.outlook import Basis, Outlook
 from rackstream.features.income.check import IncomeCheckAnswer, income_check_answer
 from rackstream.formatting import UNIT
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, SignedInteger, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, SignedInteger
 
 if TYPE_CHECKING:
     from rackstream.features.outlooks.reader import Prospects
@@ -93,18 +93,18 @@ def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookA
             return_without_outside_bps=outlook.without_outside(case).return_bps,
             back_per_share_usd6=case.back_usd6(case.assumed.price_usd6),
             back_per_dollar_usd6=case.back_usd6(UNIT),
-            months=[OutlookMonth.from_record(month) for month in case.months],
+            months=case.months,
         )
 
     return OutlookAnswer.from_record(
         outlook.assumed,
         outlook,
-        block=answer_block(found.block) if found else None,
+        block=found.block if found else None,
         index_usd6=found.index_usd6 if found else None,
         cases=[answer_of(case) for case in outlook.cases],
     )
 
 
 def payers_answer(found: Prospects) -> PayersAnswer:
-    block, check = answer_block(found.block), income_check_answer(found.income_check)
-    return PayersAnswer.from_record(found.income, found, block=block, income_check=check)
+    check = income_check_answer(found.income_check)
+    return PayersAnswer.from_record(found.income, found, block=found.block, income_check=check)

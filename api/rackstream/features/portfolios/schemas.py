@@ -8,7 +8,6 @@ from datetime import date
 from pydantic import Field
 
 from rackstream.chain.views import Block
-from rackstream.domain.signing.codec import to_hex
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
@@ -22,7 +21,6 @@ from rackstream.schemas import (
     Hash,
     Model,
     SignedInteger,
-    answer_block,
 )
 
 
@@ -130,10 +128,10 @@ class PurchaseAnswer(Model):
 
 def positions_answer(account: AccountReading, positions: Sequence[Position]) -> PositionsAnswer:
     return PositionsAnswer.from_record(
-        block=answer_block(account.block),
+        block=account.block,
         claimable_usd6=account.page.claimable.usd6 + account.due_usd6,
-        total=PositionAmounts.from_record(total_of(positions)),
-        positions=[ListedPosition.from_record(position) for position in positions],
+        total=total_of(positions),
+        positions=positions,
         trades=[
             ListedEntry.from_record(entry, amount_usd6=entry.usd6, transaction=entry.tx_hash)
             for entry in account.entries
@@ -161,7 +159,7 @@ def valuation_answer(block: Block, valuation: Valuation) -> ValuationAnswer:
         )
     return ValuationAnswer.from_record(
         valuation,
-        block=answer_block(block),
+        block=block,
         operators=operators,
         regions=regions,
         gpu_models=gpu_models,
@@ -175,11 +173,11 @@ def purchase_answer(proposal: Proposal) -> PurchaseAnswer:
             take,
             cluster_id=cluster.id,
             operators=cluster.operators,
-            offer_id=to_hex(take.offer.id),
+            offer_id=take.offer.id,
             price_usd6=take.offer.terms.price_usd6,
             book_usd6=cluster.book_usd6,
         )
         for cluster, takes in proposal.takes.items()
         for take in takes
     ]
-    return PurchaseAnswer.from_record(proposal, block=answer_block(proposal.block), trades=trades)
+    return PurchaseAnswer.from_record(proposal, trades=trades)

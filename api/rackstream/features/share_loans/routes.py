@@ -55,7 +55,6 @@ from rackstream.kit.web.fields import (
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import chosen, next_step, parse_clusters, typed
-from rackstream.schemas import answer_block
 from rackstream.types import UINT32_MAX
 
 _WITHOUT_FIELDS: Final[Mapping[str, Callable[[ShareLoanContext, ShareLoanId], Awaitable[Plan]]]] = {
@@ -269,7 +268,7 @@ async def get_share_loan_offers(
     cache = site_of(request).get(ShareLoanCache)
     offers = await cache.offers_in(reading.block, reading.known(cluster_id))
     return ShareLoanOffersAnswer(
-        block=answer_block(reading.block),
+        block=reading.block,
         total=len(offers),
         next=_next(after + limit, len(offers)),
         offers=[listed_offer(offer) for offer in offers[after : after + limit]],
@@ -287,7 +286,7 @@ async def get_share_loans(
     loans = await cache.loans_in(reading.block, reading.known(cluster_id))
     positions = await cache.positions(reading.block, loans[after : after + limit])
     return ShareLoansAnswer(
-        block=answer_block(reading.block),
+        block=reading.block,
         total=len(loans),
         next=_next(after + limit, len(loans)),
         share_loans=[listed_loan(position) for position in positions],
@@ -313,7 +312,7 @@ async def get_share_loan(
     numbers = range(min(before - 1, len(entries)), 0, -1)[:limit]
     return ShareLoanAnswer(
         **dict(listed_loan(position)),
-        block=answer_block(reading.block),
+        block=reading.block,
         next=numbers[-1] if numbers and numbers[-1] > 1 else None,
         events=[listed_event(number, entries[number - 1]) for number in numbers],
     )
@@ -334,7 +333,7 @@ async def get_account_share_loans(
     loans = own.borrowed + own.lent
     positions = await cache.positions(block, loans[after : after + limit])
     return AccountShareLoansAnswer(
-        block=answer_block(block),
+        block=block,
         deferred_usd6=str((await cache.book(block)).owed_usd6.get(account, 0)),
         total=len(loans),
         next=_next(after + limit, len(loans)),

@@ -141,7 +141,7 @@ def listed_event(number: int, entry: LoanEntry) -> ShareLoanEvent:
         number=number,
         name=entry.event.name,
         time=entry.time,
-        transaction=to_hex(entry.event.log.tx_hash),
+        transaction=entry.event.log.tx_hash,
         text=describe_event(entry.event) or "",
         arguments={
             name: to_hex(value) if isinstance(value, bytes) else str(value)

@@ -11,7 +11,7 @@ from starlette.exceptions import HTTPException
 from rackstream.errors import Malformed, OutOfRange
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.features.shares.schemas import HoldersAnswer, holders_answer
+from rackstream.features.shares.schemas import HoldersAnswer, ShareUnits
 from rackstream.index.queries import HolderPlace
 from rackstream.kit.web.api import ClusterIdPath, CursorQuery, LimitQuery
 from rackstream.kit.web.index import index_for_api, index_for_page
@@ -54,4 +54,10 @@ async def get_holders(
     if place is not None and place.block > position.number:
         raise OutOfRange("after", place.block, 0, position.number)
     page = await queries.holders(known, after=place, limit=limit)
-    return holders_answer(await reader.block(page.block), known, page)
+    return HoldersAnswer(
+        block=await reader.block(page.block),
+        cluster_id=known,
+        total=page.count,
+        next=None if page.next is None else str(page.next),
+        holders=[ShareUnits.from_record(holder, units=holder.balance) for holder in page.holders],
+    )

@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pydantic import Field
 
-from rackstream.chain.views import Block
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, answer_block
-from rackstream.types import ClusterId
-
-if TYPE_CHECKING:
-    from rackstream.index.queries import HolderPage
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Model
 
 
 class ShareUnits(Model):
@@ -29,15 +22,3 @@ class HoldersAnswer(Model):
     total: int = Field(description="Number of holders now.")
     next: str | None = Field(description="`after` of the next page; null on the last one.")
     holders: list[ShareUnits] = Field(description="Largest first.")
-
-
-def holders_answer(block: Block, cluster_id: ClusterId, page: HolderPage) -> HoldersAnswer:
-    return HoldersAnswer(
-        block=answer_block(block),
-        cluster_id=cluster_id,
-        total=page.count,
-        next=None if page.next is None else str(page.next),
-        holders=[
-            ShareUnits(account=holder.account, units=str(holder.balance)) for holder in page.holders
-        ],
-    )

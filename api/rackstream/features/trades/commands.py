@@ -38,7 +38,7 @@ async def list_market(
     """List a cluster's open offers, the best price first, and its newest trades."""
     from rackstream.features.trades import schemas, tables
     from rackstream.features.trades.reader import ShareOfferReader
-    from rackstream.schemas import answer_block
+    from rackstream.schemas import AnswerBlock
 
     platform = run.platform
     await platform.cluster(cluster_id)
@@ -48,7 +48,7 @@ async def list_market(
     trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
     run.show(
         {
-            "block": answer_block(block),
+            "block": AnswerBlock.from_record(block),
             "offers": [schemas.listed_offer(offer) for offer in offers],
             "trades": [schemas.listed_trade(done) for done in trades],
         },

@@ -36,7 +36,6 @@ from rackstream.kit.web.fields import parse_dollars, parse_price, parse_shares
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, since_block, site_of
 from rackstream.kit.web.wallet import chosen, next_step, parse_clusters, typed, wallet_answer
-from rackstream.schemas import answer_block
 from rackstream.types import UINT32_MAX, ClusterId
 
 _TAKE: Final = re.compile(r"([0-9a-f]{64}):([0-9]{1,20})")
@@ -163,7 +162,7 @@ async def get_offers(
     book = await site_of(request).get(TradeCache).offers(reading.block, reading.known(cluster_id))
     offering = await site_of(request).get(OfferingCache).offering(reading, cluster_id)
     return ShareOffersAnswer.from_record(
-        block=answer_block(reading.block),
+        block=reading.block,
         total=len(book),
         next=after + limit if after + limit < len(book) else None,
         offers=[listed_offer(offer) for offer in book[after : after + limit]],
@@ -183,7 +182,7 @@ async def get_trades(
     reading = await site_of(request).get(ChainReader).latest()
     trades = await cache.trades(reading.block, reading.known(cluster_id), limit, before)
     return TradesAnswer(
-        block=answer_block(reading.block),
+        block=reading.block,
         next=trades[-1].number if trades and trades[-1].number > 1 else None,
         trades=[listed_trade(trade) for trade in trades],
     )

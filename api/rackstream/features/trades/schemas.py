@@ -9,7 +9,7 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.offerings.schemas import OfferingTerm
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 
 if TYPE_CHECKING:
     from rackstream.features.trades.yields import PricedCluster
@@ -93,7 +93,7 @@ def yield_answer(block: Block, priced: PricedCluster) -> YieldAnswer:
     return YieldAnswer.from_record(
         priced,
         priced.quotes,
-        block=answer_block(block),
+        block=block,
         cluster_id=priced.cluster.reading.id,
         measured=found
         and MeasuredYield.from_record(

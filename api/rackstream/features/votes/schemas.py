@@ -8,10 +8,9 @@ from typing import Literal
 from pydantic import Field
 
 from rackstream.chain.views import Block
-from rackstream.domain.signing.codec import to_hex
 from rackstream.features.votes.messages import describe_objection, proposers_text
 from rackstream.features.votes.reader import DueObjection, Proposal, Votes, Waiting, WaitingVote
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 
 
 class ProposedCall(Model):
@@ -81,7 +80,7 @@ class DueVotesAnswer(Model):
 
 def votes_answer(block: Block, cluster_id: int, votes: Votes | None) -> VotesAnswer:
     return VotesAnswer(
-        block=answer_block(block),
+        block=block,
         cluster_id=cluster_id,
         governor=votes.seat.governor.address if votes else None,
         proposals=[_proposal(proposal) for proposal in votes.proposals] if votes else [],
@@ -104,7 +103,7 @@ def due_votes_answer(block: Block, waiting: Sequence[Waiting]) -> DueVotesAnswer
         for due in waiting
         if isinstance(due, DueObjection)
     ]
-    return DueVotesAnswer(block=answer_block(block), votes=votes, objections=objections)
+    return DueVotesAnswer(block=block, votes=votes, objections=objections)
 
 
 def _proposal(proposal: Proposal) -> HolderProposal:
@@ -118,7 +117,7 @@ def _proposal(proposal: Proposal) -> HolderProposal:
                 decision,
                 target=target,
                 data=data,
-                call_id=to_hex(decision.call.id) if decision.call else None,
+                call_id=decision.call.id if decision.call else None,
                 details=dict(decision.details),
             )
             for target, data, decision in calls

@@ -36,13 +36,13 @@ async def list_loans(run: Run) -> None:
     """List all loans to clusters: terms, what is owed, and whether payments are late."""
     from rackstream.features.loans import schemas, tables
     from rackstream.features.loans.reader.loans import read_all_loans
-    from rackstream.schemas import answer_block
+    from rackstream.schemas import AnswerBlock
 
     block = await run.platform.client.block()
     readings, failures = await read_all_loans(run.platform, block)
     run.show(
         {
-            "block": answer_block(block),
+            "block": AnswerBlock.from_record(block),
             "loans": [listed for found in readings for listed in schemas.listed(found, block)],
             "unreadable": [{"clusterId": key, "reason": why} for key, why in failures.items()],
         },
