@@ -70,8 +70,8 @@ def open_key(
     """Load a signing key, from hexadecimal or from a keystore with a password file.
 
     Raises:
-        KeyRefused: Not exactly one of `key` and `keystore` is given, or the keystore is unreadable.
-            Outside the local chain, a hexadecimal or well-known key is also refused.
+        KeyRefused: Both or neither of `key` and `keystore` are given, or the keystore is
+            unreadable. Hexadecimal keys and public test keys are refused except on a local chain.
     """
     if (key is None) == (keystore is None):
         raise KeyRefused("set either a key (local chain only) or a keystore, not both")
@@ -125,8 +125,8 @@ def refuse_well_known(address: Address, chain_id: int) -> None:
 
 
 def _require_private(url: str, chain_id: int) -> None:
-    """Reject a signer's URL with plain http, unless the signer is on this machine or the chain is
-    local. Plain http exposes the password, and lets others change the response."""
+    """Reject a signer's URL that uses plain HTTP, which exposes the password and lets others alter
+    the response. HTTP is allowed if the signer is on this machine, or if the chain is local."""
     parts = urlsplit(url)
     host = (parts.hostname or "").lower()
     if parts.scheme == "https" or chain_id == LOCAL_CHAIN_ID or host == "localhost":

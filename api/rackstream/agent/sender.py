@@ -16,8 +16,8 @@ The reporter's answer decides what happens to a batch:
 |                                         | without this GPU (see `unregistered_gpus.py`);        |
 |                                         | otherwise retry slowly                                |
 
-The agents of a large cluster all sample at the same moment. Its reporters therefore put a duration
-in their receipts (`spreadMs`), and each agent delays new batches by a random fraction of it.
+The agents of a large cluster all sample at the same moment. To spread the load, reporters return a
+duration (`spreadMs`). Each agent delays its new batches by a random fraction of that duration.
 """
 
 from __future__ import annotations
@@ -232,7 +232,7 @@ class Sender:
         return read_answer(response.status_code, response.content)
 
     async def _replace(self, delivery: Delivery, answer: Answer, gpu: GpuId) -> Answer:
-        """Replace the batch by one without this GPU, if most reporters agree with the answer."""
+        """Replace the batch by one without `gpu`, if most reporters reject that GPU."""
         try:
             is_replaced = await self.unregistered_gpus.leave_out(gpu, delivery)
         except OutboxUnavailable as error:
@@ -240,7 +240,7 @@ class Sender:
         return replace(answer, verdict=Verdict.REPLACED) if is_replaced else answer
 
     def _settle(self, delivery: Delivery, answer: Answer) -> Answer:
-        """Record the answer in the outbox. If the write fails, return a verdict to retry."""
+        """Record the answer in the outbox. If that fails, return an answer that causes a retry."""
         try:
             if answer.verdict in (Verdict.DONE, Verdict.NOT_NEEDED):
                 self.outbox.acknowledged(delivery.reporter, delivery.sequence)

@@ -1,6 +1,6 @@
 """Audits a whole deployment: runs all checks and collects what they find.
 
-1. The newest block at the start is the audit's; all contract state is read as of it.
+1. The audit takes the newest block when it starts, and reads all contract state at that block.
 2. Each check recomputes its part and yields findings: agrees, differs or unchecked.
 3. If the node or another source fails during a check, the audit adds an unchecked finding, so that
    nothing is skipped silently.
@@ -82,8 +82,8 @@ class SystemAudit:
         workers: Executor | None = None,
         shards: ShardOptions | None = None,
     ) -> None:
-        """`schedule` specifies the versions of the rules, by default the deployment's. `workers` is
-        the executor that recomputes hours from samples."""
+        """`schedule` says which version of the rules applies when; the default is the deployment's
+        schedule. `workers` is the executor that recomputes hours from samples."""
         self._platform = platform
         self._samples = samples or SampleSource()
         self._receipts = receipts or ReceiptSource(receipt_domain(platform.deployment))
@@ -95,8 +95,8 @@ class SystemAudit:
         """Audit these clusters; default: all.
 
         Raises:
-            UnknownCluster: There is no such cluster.
-            Unavailable, ChainError: The node does not even return the clusters.
+            UnknownCluster: There is no such cluster. Unavailable, ChainError: The node fails before
+                any check has started.
         """
         to = await self._platform.client.block()
         count = await self._platform.registry.cluster_count(block=to.number)
@@ -145,7 +145,6 @@ class SystemAudit:
 
 
 def receipt_domain(deployment: Deployment) -> Eip712Domain:
-    """Return the EIP-712 domain in which gateways sign receipts."""
     return gateway_domain(deployment.chain_id, deployment.address_of("InferencePayments"))
 
 

@@ -47,7 +47,7 @@ _MAX_USD6: Final = 10**16 - 1
 
 
 def main(profile_key: bytes | None = None) -> int:
-    """Run a command. `profile_key` is the unlocked key of the profile's account, if it pays."""
+    """Run a command. If the profile's account pays, `profile_key` is its unlocked key."""
     redact_libraries()
     parser = _parser()
     arguments = parser.parse_args()
@@ -230,7 +230,7 @@ async def _run_on_chain(
 
 
 async def _make_session(arguments: argparse.Namespace, wallet: Wallet) -> None:
-    """Create a session key, and print it once it is authorised. It is stored nowhere."""
+    """Create, authorise and print a session key. The key is not saved anywhere."""
     secret = secrets.token_bytes(32)
     expires_at = await wallet.now() + arguments.days * SECONDS_A_DAY
     await wallet.authorise(Signer(secret).address, arguments.limit, expires_at)

@@ -1,7 +1,7 @@
 """Signs vouchers for a gateway, up to a limit.
 
-1. The gateway reports how much it has charged to this channel (payer, session key, gateway), and
-   shows the voucher that authorised it. From then on, at most `limit_usd6` more is promised.
+1. The gateway reports its total charges to this channel (payer, session key, gateway), and proves
+   them with an earlier voucher. The client promises at most `limit_usd6` beyond that total.
 2. Each request has its own voucher, for at least 10⁻⁶ dollars more than the last one. A gateway
    accepts each amount once, as proof that this request is wanted. The first voucher promises
    `step_usd6` in advance, so that most requests need no second attempt.
@@ -11,11 +11,11 @@
    gateway served requests without a voucher.
 4. If the gateway asks to lock money, the client consents. A lock covers at most the limit, and
    lasts at most a day. The locked money stays the payer's until it is promised and used.
-5. If the promise is too low for several concurrent requests, each one raises it by its own price,
-   so that no request uses up the money promised for another.
+5. If several concurrent requests need more, each raises the promised amount by its own price. So no
+   request uses up the money that was promised for another.
 
-A dishonest gateway can therefore take at most the limit. For each request that it does not serve,
-it can take at most one price and one step. Amounts are in 10⁻⁶ dollars.
+A dishonest gateway can therefore take at most the limit. For a request that it does not serve, it
+can take at most that request's price plus `step_usd6`. Amounts are in 10⁻⁶ dollars.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ DEFAULT_STEP_USD6: Final = 50_000
 dishonest gateway take more."""
 
 _SPARE_USD6: Final = 1_000
-"""A step stops this far below the limit, so that later vouchers can still be raised a little."""
+"""An added step leaves this much of the limit free, because each later voucher must be higher."""
 
 
 @dataclass(frozen=True)
@@ -91,8 +91,8 @@ class Terms:
     def from_offers(cls, required: PaymentRequired) -> Terms:
         """Read the terms from a gateway's offers. Raises OfferRefused or Malformed.
 
-        This is safe only with a session key. Such a key is authorised for one contract and gateway,
-        so a voucher signed with false terms is worthless (see the README).
+        Trusting the gateway's terms is safe only with a session key. Such a key is authorised for
+        one contract and gateway, so its vouchers for any other are worthless (see the README).
         """
         for offer in required.accepts:
             if offer.scheme == SCHEME:
@@ -201,7 +201,7 @@ class VoucherChannel:
     own session key, because processes do not know each other's promises.
 
     Args:
-        limit_usd6: The most that is promised beyond what was spent when the channel was opened.
+        limit_usd6: The spending limit. Charges from before the call of `open` do not count.
         step_usd6: The amount promised in advance.
         most_usd6: The most that one request may cost; by default, the limit.
         known_spent_usd6: The gateway may report charges up to this amount without proving them.
@@ -300,12 +300,11 @@ class VoucherChannel:
             return self._signed(self._require_open() + 1, self.terms.offer)
 
     def more(self, required: PaymentRequired, sent: SignedVoucher) -> SignedVoucher | None:
-        """Sign a higher voucher after a 402 response; None if the gateway rejected the request for
-        a reason other than the amount.
+        """Sign a higher voucher after a 402 response. Return None if the amount was not the cause.
 
         Raises:
-            OfferRefused: The offer differs from the terms, or demands more than the request's price
-                beyond what was promised.
+            OfferRefused: The offer differs from the terms, or asks to raise the promised amount by
+                more than the request's price.
             SpendLimitReached: The request needs a higher payment or lock than the limits allow.
             OutOfRange, Malformed: The offer has an invalid amount.
         """

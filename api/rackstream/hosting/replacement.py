@@ -1,8 +1,8 @@
 """`rackstream key replace`: replaces one of the machine's keys, which may be stolen.
 
 1. Show the effects, and ask for confirmation.
-2. Revoke the key on chain, as if it were a session key. `restore` looks for this revocation, so
-   that it never brings back a replaced key from an older backup.
+2. Record on chain that the key is revoked. Every kind of key uses `InferencePayments.revoke` for
+   this. `restore` checks that record, so an older backup never brings the key back.
 3. Rescue the key's assets: uncollected charges, coins, and an owner's roles and shares.
 4. Create the new key. `apply` then funds and registers it (`successors.py`).
 """
@@ -80,11 +80,11 @@ _RESTARTING: Final = ("keeper", "admissions", "reporter", "gateway", "owner")
 _COLLECTING_SECONDS: Final = 120
 _CHANNELS_CHECKED: Final = 200
 _TRANSFER_GAS: Final = 100_000
-"""Gas that stays in an account to pay for the transfer of its other coins."""
+"""When an account is emptied, coins for this much gas are kept back to pay for the transfer."""
 
 
 async def replace_key(run: Run, config: Config, name: str, to: str | None) -> None:
-    """Replace the named key. `to` is the alias of the new owner; by default a new key."""
+    """Replace the named key. For the owner's key, `to` can name an existing account to use."""
     known = {"owner", *config.signers}
     if config.platform is None and "gateway" in known:
         known.add("session")

@@ -4,12 +4,12 @@
 2. If a reorganisation replaced the last indexed block (the position), find the newest stored block
    that the chain still has. Delete everything after that block.
 3. Add contracts that are new in the deployment record.
-4. Let newly found contracts, such as a new cluster's share, catch up: read them separately, from
-   their first block to the position.
+4. Read the past events of newly found contracts, such as a new cluster's share token. Read them
+   separately, from each contract's first block to the position.
 5. Read all contracts together from the position to the final block, in ranges of a few thousand
    events. Each range is one database transaction, which also moves the position.
 
-A range is stored only if the chain had the same blocks before and after its events were read.
+If the chain is reorganised while a range is being read, that range is not stored.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ FIRST_RANGE: Final = 1_000
 """The number of blocks in the first range. Later ranges adapt to the number of events found."""
 
 RANGE_EVENTS: Final = 4_000
-"""The approximate number of events in a range. They are held in memory together."""
+"""The target number of events per range of blocks. A range's events are all held in memory."""
 
 _PARALLEL: Final = 8
 
@@ -90,7 +90,7 @@ class ChainIndexer:
         return newest.number
 
     async def observe(self) -> None:
-        """Reload the position from the database, while another process is the writer."""
+        """Reload the last indexed block from the database. Used while another process indexes."""
         await self.find_target()
         self.position = await self._store.position()
 

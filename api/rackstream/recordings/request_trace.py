@@ -48,7 +48,7 @@ MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
 _MILLION: Final = 1_000_000
 
 _FIRST_UNIX_TIME_US: Final = 10**9 * _MILLION
-"""Smaller timestamps are relative to the start of the recording, so their unit is a guess."""
+"""A timestamp below this is no Unix time, but an offset whose unit may be guessed wrongly."""
 
 
 @dataclass(frozen=True, slots=True)

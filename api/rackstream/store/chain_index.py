@@ -3,8 +3,8 @@
 The newest row of `chain_blocks` is the position: everything up to that block was read. It is stored
 in the same transaction as the events, so that a process can be killed at any moment.
 
-Derived state has a row for each block that changed it. A reorganisation therefore only deletes
-rows, and the state at any earlier second is known.
+Derived state is never overwritten: each block that changes it adds a row. So undoing a
+reorganisation only deletes rows, and the state at any earlier time can be looked up.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ class IndexedBlock:
 
 @dataclass(frozen=True, slots=True)
 class IndexedContract:
-    """A contract whose events are indexed. The index learned of it in block `known_since`.
+    """A contract whose events are indexed. `known_since` is the block in which it was discovered.
 
-    `next_block` is where its backfill of past events continues, or None once that is done.
+    `next_block` is the next block to read for its older events, or None once all have been read.
     """
 
     address: Address
@@ -240,8 +240,8 @@ class ChainIndexStore:
         return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
-        """Pick an account for a spot check. Its owner has the lowest address at or above `near`, or
-        else the lowest of all. Returns None if there are no accounts."""
+        """Pick an account for a spot check. Take the first owner whose address is `near` or higher,
+        wrapping around to the lowest address. Return None if there are no accounts."""
         query = (
             "select cluster_id, owner, payee from income_accounts where until_block is null"
             " and owner = (select owner from income_accounts where until_block is null"
@@ -299,8 +299,8 @@ class ChainIndexStore:
                 )
 
     async def roll_back(self, until: int) -> None:
-        """Undo a reorganisation's blocks: delete everything after block `until`. That block must be
-        stored, or be older than all stored blocks."""
+        """Delete everything after block `until`, to undo a reorganisation. `until` must be a stored
+        block, or be older than all stored blocks."""
         at = {"until": until}
         async with self.database.writing() as connection:
             await connection.execute(text("delete from chain_blocks where number > :until"), at)
@@ -348,7 +348,7 @@ async def _add_blocks(connection: AsyncConnection, blocks: Sequence[IndexedBlock
 
 
 async def _forget_position(connection: AsyncConnection, number: int) -> None:
-    """Delete the block of an earlier position, unless it has events."""
+    """Delete the row of a block that was stored only to mark progress, and has no events."""
     await connection.execute(
         text(
             "delete from chain_blocks where number = :number and not exists"

@@ -79,8 +79,8 @@ class BatchState(StrEnum):
 class AcceptedPayment:
     """An x402 payment that the gateway has accepted, and its progress towards settlement.
 
-    `cluster_id` is None if it pays another payee. `model_id` is set when the settlement is
-    scheduled. `from_block` is a block at which the authorisation was still unused.
+    `cluster_id` is None if the payment is not for a cluster of this gateway. `model_id` is set when
+    the settlement is scheduled. The authorisation was still unused at block `from_block`.
     """
 
     payment: ExactPayment
@@ -110,8 +110,8 @@ class AcceptedPayment:
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """A batch of x402 payments that one call to the contract `target` settles. `root` is the Merkle
-    root of their receipts, once the usage is known; `leaves` are the sorted hashes."""
+    """A batch of x402 payments, settled by one call to the contract `target`. `leaves` are the
+    sorted hashes of their receipts. `root` is the Merkle root; None until the usage is known."""
 
     id: int
     kind: SettlementKind
@@ -266,7 +266,7 @@ class ExactPaymentStore:
         await self._database.write(_SCHEDULE, _key(auth) | values)
 
     async def record_usage(self, auth: Authorization, used_usd6: int, receipt_hash: Digest) -> None:
-        """Record the usage of a payment that was settled ahead; no effect if it is known."""
+        """Record the usage of a payment that was settled in advance, unless already recorded."""
         await self._database.write(
             _RECORD_USAGE, _key(auth) | {"used_usd6": used_usd6, "receipt_hash": receipt_hash}
         )
@@ -342,11 +342,10 @@ class ExactPaymentStore:
         return await self._batches(_OPEN_BATCHES)
 
     async def used_batches(self) -> list[Batch]:
-        """List the prepaid batches whose usage is now fully known and can be reported on chain."""
+        """List the batches that were settled in advance, and whose usage can now be reported."""
         return await self._batches(_USED_BATCHES)
 
     async def payments_in(self, batch_id: int) -> list[AcceptedPayment]:
-        """The payments of a batch, in order."""
         found = await self._payments(_OF_BATCH, batch_id=batch_id)
         return sorted(found, key=lambda payment: payment.place or 0)
 
@@ -372,7 +371,8 @@ class ExactPaymentStore:
         root: Digest | None = None,
         leaves: Collection[Digest] = (),
     ) -> None:
-        """Set a batch's state. Also store `entries`, or the next call and its leaves, if given."""
+        """Set a batch's state, and its `entries` if given. With `calldata`, also replace the
+        batch's call, `root` and `leaves`."""
         values: dict[str, Any] = {"state": state}
         if entries:
             values["entries"] = pack_words(entries)

@@ -26,7 +26,7 @@ router: Final = APIRouter(include_in_schema=False)
 
 @dataclass(frozen=True)
 class PlatformFile:
-    """The platform file's sources. `record` rereads the deployment record, which can grow."""
+    """The data behind the platform file. `record` rereads the deployment record for additions."""
 
     record: Callable[[], Deployment]
     directory: Directory

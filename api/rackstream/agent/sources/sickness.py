@@ -30,19 +30,18 @@ _HARDWARE_SLOWDOWN: Final = 0x08 | 0x40 | 0x80
 """NVML's reasons for lower clocks: hardware slowdown, thermal slowdown, power brake."""
 
 _RESETS: Final = frozenset({1, 2, 4, 6, 7})
-"""NVML's recovery actions: reset, reboot, drain and reset, reset of the bus, reboot of the system.
-"""
+"""The NVML recovery actions that count as down: any reset (GPU or bus) or reboot."""
 
 _RESET_XIDS: Final = frozenset({46, 62, 109, 110, 136, 143, 150, 151, 155, 156, 158})
 """Errors that need a reset or restart according to NVIDIA's Xid catalogue, but that the oracle's
 rules do not list as downtime. The agent reports them as `RESET_NEEDED`."""
 
 _NVLINK_XIDS: Final = frozenset({144, 145, 146, 149})
-"""NVLink 5 errors that are fatal only with some subcodes. The agent cannot see subcodes, so the
-driver's recovery action decides. If that action is unknown, the GPU counts as down."""
+"""NVLink 5 errors whose severity depends on a subcode that the agent cannot see. The GPU counts as
+down if the driver requests a reset, or if the driver's request cannot be read."""
 
 _CONTAINED_XID: Final = 94
-"""A contained memory error. It raises the count of uncorrectable errors, but needs no reset."""
+"""A memory error that the GPU has isolated. It is counted as uncorrectable, but needs no reset."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,9 +79,10 @@ class _Memory:
     """A GPU's past faults and NVLinks, kept because later readings do not show them.
 
     Attributes:
-        held_xid: The most serious error since the last reset, among those that only a reset clears.
+        held_xid: The most serious error that has occurred and lasts until the GPU is reset.
         is_contained: Whether a memory error was contained since the last reset.
-        shown_xid: The last reading's error. An exporter keeps showing it after a reset.
+        shown_xid: The error in the last reading. Exporters repeat old errors even after a reset, so
+            only a different code counts as a new error.
         links: The NVLinks that have been active.
     """
 
@@ -159,7 +159,8 @@ class SicknessWatch:
         return reduce(xids.graver_xid, (_code_of(shown_xid, vitals), memory.held_xid, *present))
 
     def _with_error(self, xid: int, vitals: Vitals, energy_mj: int | None) -> _Memory:
-        """Return the fault history plus this error. A falling energy counter means a GPU reset."""
+        """Add an error to the fault history. If the energy counter fell, the GPU was reset: clear
+        the history instead."""
         memory = replace(self._memory, shown_xid=xid)
         if energy_mj is not None:
             before_mj, self._energy_mj = self._energy_mj, energy_mj

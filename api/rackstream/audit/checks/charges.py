@@ -1,12 +1,12 @@
 """Compares what gateways collected with what the given receipts charge, in 10⁻⁶ dollars.
 
-Usually only some of the payers' receipts are given, so each key is compared by itself. A key can be
-compared if one of these is true:
+The auditor usually has the receipts of only some payers, so each key is checked separately. The
+check of a key is conclusive in any of these cases:
 
 - It has paid no more than its receipts charge.
 - All receipts of the gateway up to this collection are known.
-- All receipts of the key up to this collection were given. This is assumed if they include the last
-  page of the key's receipt list, and a receipt that is newer than the collection.
+- All receipts of the key up to this collection were given. The audit assumes so if it has the last
+  page of the key's receipt list, and also a receipt that is newer than the collection.
 
 An x402 payment is compared with its own receipt.
 """
@@ -27,7 +27,7 @@ from rackstream.types import Address, Digest
 
 
 class KeyChannel(NamedTuple):
-    """A payer's key at a gateway. `key_tail` is its last 40 bits, all that events contain."""
+    """A payer's key at a gateway. Events contain only the key's last 40 bits, `key_tail`."""
 
     payer: Address
     key_tail: int
@@ -65,8 +65,8 @@ class KnownReceipt(NamedTuple):
 class Comparison(NamedTuple):
     """The result of comparing collected money with receipts.
 
-    `compared` counts the payers with enough receipts, `unknown` those without. `excess` lists the
-    amounts that were collected beyond the receipts.
+    `compared` is the number of payers that could be checked. `unknown` is the number of payers for
+    whom receipts are missing. `excess` lists the amounts collected beyond the receipts.
     """
 
     compared: int
@@ -84,7 +84,7 @@ class Charges:
 
     Args:
         receipts: All given receipts, by their Merkle leaf.
-        listed_until: For each key whose whole list was given, the Unix time of its newest receipt.
+        listed_until: The Unix time of each key's newest receipt, if all its receipts were given.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
-"""Recomputes a shard's hour from the agents' signed batches, without trusting where they come from.
+"""Recomputes one hour of a shard from the agents' signed batches, which may come from anybody.
 
-These functions run in other processes or on other machines, and hold one shard in memory. They use
-the plain definitions of tree and sums, not the reporters' faster code.
+These functions run in other processes or on other machines, and hold one shard in memory. They
+compute the Merkle tree and the sums in the simplest way, not with the reporters' optimised code.
 """
 
 from __future__ import annotations
@@ -122,7 +122,8 @@ def _recompute(
 
 
 def _check(hour: ShardHour, signed: SignedBatch, agents: dict[GpuId, bytes]) -> None:
-    """Check a batch. Samples from before the epoch may come from the GPU's former agent."""
+    """Check a batch's signature and cluster, and that its samples come from each GPU's agent.
+    Samples outside the epoch are exempt, because the GPU may have had another agent then."""
     signed.verify(hour.domain)
     batch = signed.batch
     if batch.cluster_id != hour.cluster_id:

@@ -62,7 +62,7 @@ class InferencePayments(Contract):
         return int(await self.read("collectableUsd6", payer, key, gateway, block=block))
 
     async def inflow_paused_until(self, *, block: At = "latest") -> int:
-        """The Unix second until which deposits are paused; in the past if they are not paused."""
+        """The Unix time at which the pause of deposits ends. A past time means no pause."""
         return int(await self.read("inflowPausedUntil", block=block))
 
     async def royalty_owed_usd6(self, pay_to: Address, *, block: At = "latest") -> int:
@@ -91,8 +91,8 @@ class InferencePayments(Contract):
     async def collect_call(
         self, tx_hash: bytes, gateway: Address
     ) -> tuple[Sequence[PackedVoucher], list[Work]] | None:
-        """Decode a `collect` transaction's vouchers, and the (cluster, model) pairs that they pay.
-        None if it called another function. Raises InvalidInput or UndecodableAnswer."""
+        """Decode a `collect` transaction into its vouchers and the (cluster, model) pairs paid.
+        Return None for any other transaction. Raises InvalidInput or UndecodableAnswer."""
         calldata = await self.client.calldata(tx_hash, self.address)
         arguments = calldata and self.abi.functions["collect"].decode_arguments(calldata)
         if not arguments:
@@ -104,8 +104,8 @@ class InferencePayments(Contract):
     async def collected_parts(
         self, collected: DecodedEvent, events: Iterable[DecodedEvent]
     ) -> list[CollectedPart] | None:
-        """Split a VouchersCollected event by voucher, cluster and model. `events` are those of the
-        same transaction. See `collect_call` for the errors and for a result of None."""
+        """Split a VouchersCollected event by voucher, cluster and model. `events` are all events of
+        its transaction. Returns None or raises in the same cases as `collect_call`."""
         call = await self.collect_call(collected.log.tx_hash, collected.fields["gateway"])
         short = {
             (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]

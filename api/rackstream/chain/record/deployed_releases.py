@@ -36,8 +36,9 @@ class DeployedReleases:
     def for_new(self) -> Release:
         """Choose the release from which new contracts are deployed.
 
-        Later package versions cannot verify unreleased contracts. So a non-local chain gets the
-        newest finished release, unless unreleased contracts are allowed or already deployed there.
+        A local chain gets the current contracts, even if they are unreleased. Other chains get the
+        newest finished release, because later versions of this package cannot verify unreleased
+        contracts. The exception is a chain that allows unreleased contracts or already has some.
         """
         deployment, current = self.deployment, self.current()
         recorded = {entry.release for entry in deployment.contracts.values()}
@@ -49,9 +50,9 @@ class DeployedReleases:
     def by_name(self) -> dict[str, Release]:
         """Map each contract's name to its release, including contracts that are not deployed yet.
 
-        A new deployment uses `for_new`. In an existing one, a missing contract comes from the
-        release of the first recorded contract, or from `for_new` if that release lacks it. New
-        Vehicles always come from `for_new`, since they work with every Offering.
+        A contract that is not deployed yet gets the release of the first recorded contract. It gets
+        `for_new` instead if nothing is recorded, or if that release has no such contract. New
+        Vehicles always get `for_new`, because they work with every release of Offering.
         """
         recorded, current = self.deployment.contracts, self.for_new()
         first = next(iter(recorded.values()), None)
@@ -75,7 +76,7 @@ class DeployedReleases:
         return None
 
     def of(self, key: str) -> Release:
-        """The release of a recorded contract. Raises UnknownRelease if this version lacks it."""
+        """A recorded contract's release. Raises UnknownRelease if this package does not have it."""
         return self._of_entry(self.deployment.entry_of(key))
 
     def code_of(self, key: str) -> ReleasedContract:

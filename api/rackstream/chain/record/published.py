@@ -8,9 +8,9 @@ A record from the network proves nothing by itself, because a forger could also 
    contract was created from the code of a release (`verification.py`).
 4. Keep a verified copy in the user's data folder.
 
-Anybody can deploy the same contracts. Only the URL vouches that these are the right ones, so on
-first use the user is asked to compare the ClusterRegistry's address with the one that the issuer
-names.
+These checks do not prove that the contracts are the issuer's, because anybody can deploy the same
+code. So on first use, the user is asked to compare the ClusterRegistry's address with the address
+that the issuer gave.
 """
 
 from __future__ import annotations
@@ -48,8 +48,9 @@ _OWN_MACHINE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], None]) -> Path:
     """Download and verify the deployment record at `url`. Returns the folder of its local copy.
 
-    Raises ConfigurationError if the record cannot be downloaded and there is no copy, or if it
-    contradicts the copy; DeploymentMalformed; RecordMismatch if it differs from the chain.
+    Raises ConfigurationError if the download fails and there is no copy, or if the record
+    contradicts the copy. Raises DeploymentMalformed if the record is invalid, and RecordMismatch if
+    it differs from the chain.
     """
     folder = _folder_of(url)
     chain_id = client.chain_id

@@ -51,7 +51,7 @@ async def power(
     until_epoch: int | None,
     **given: Any,
 ) -> None:
-    """Settle electricity or announce a curtailment. --cluster alone lists the curtailments."""
+    """Settle electricity or announce a curtailment. With only --cluster, list the curtailments."""
     given |= {"from": from_epoch, "until": until_epoch, "only": only or None}
     given["layout"] = layout.text or None
     if all(value is None or value is False for value in given.values()):

@@ -48,7 +48,6 @@ class ProgressDisplay:
         )
 
     def task(self, words: str, total: int) -> TaskID:
-        """Start a step with `total` parts."""
         self._print_line(words)
         return self.progress.add_task(words, total=total, note="")
 

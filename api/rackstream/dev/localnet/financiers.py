@@ -46,10 +46,10 @@ class Financiers:
         self._is_accepted = False
 
     async def after_epoch(self) -> None:
-        """Advance the financing after an epoch. Until the GPUs pass, repeat their acceptance test.
-        When they pass, pay the supplier. After that, book the loan's payments.
+        """Advance the financing after an epoch. Repeat the GPUs' acceptance test until they pass.
+        Then pay the supplier and draw the loan. In later epochs, book the loan's payments.
 
-        The epoch's report must be in a checkpoint, and its income must be distributed.
+        Call this only after the epoch's income is distributed and Anvil has saved the report.
         """
         if self._is_accepted:
             # This works like `book`, but does not revert if a restarted node lost the income.
@@ -68,7 +68,7 @@ class Financiers:
     async def pay_out(self) -> None:
         """Pay the lenders, and refund investors for GPUs that were not accepted in time.
 
-        The chain must be in a checkpoint.
+        Call this only after Anvil has saved the chain in a checkpoint.
         """
         chain, facility, offering = self._chain, self._facility, self._offering
         for lender in self._lenders:

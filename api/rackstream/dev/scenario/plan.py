@@ -31,7 +31,7 @@ MAX_MONTHS: Final = 120
 MAX_LOANS: Final = 4
 MAX_RIVALS: Final = 3
 MIN_RAISE_BPS: Final = 200
-"""The minimum by which a bid must exceed the leading bid, in basis points. It is at least $1."""
+"""A bid must exceed the leading bid by this many basis points, and by at least $1."""
 
 MAX_LTV_BPS: Final = 6_500
 """The maximum total of all loans, in basis points of the hardware's value. That value falls
@@ -109,15 +109,16 @@ class LifePlan:
         gpu_price_usd6: The price of one GPU, including installation.
         watts, idle_watts: The power of a rented GPU, and of an idle GPU.
         other_cost_usd6: The contracted cost of a GPU-hour, excluding energy.
-        reserve_bps: The reserve's part of the income that is left after operator and lenders are
-            paid. It applies until the reserve reaches `reserve_target_usd6`.
+        reserve_bps: The reserve's part of the income, after operator and lenders are paid. The
+            reserve gets no more once it reaches `reserve_target_usd6`.
         on_order_bps: The supplier's advance, as a part of the money raised from shares.
         loans: The loans, most senior first.
         utilisation_bps: The part of the GPU-hours that is rented.
         months_in_advance: The months of rent that customers prepay at once. With 0, they pay at
             the end of each month.
-        coverage_bps: Below this debt service coverage the trustee orders a cash sweep; 0: never.
-        resale_usd6: A buyer's price per GPU if a loan is in default; 0: nobody buys.
+        coverage_bps: If a month's income after costs, divided by its loan payments, is below this
+            ratio, the trustee directs all spare income to the loans. 0 turns this off.
+        resale_usd6: The price per GPU that a buyer bids after a default. 0 means no buyer.
         rivals_usd6: Losing bids per GPU in the auction, lowest first.
         returned_bps: The part of the advance that the supplier returns if it fails to deliver.
             None means that the GPUs are delivered.
@@ -252,8 +253,7 @@ class LifePlan:
 
     @property
     def facilities(self) -> tuple[LoanPlan, ...]:
-        """All loans, most senior first. A refinancing loan ranks second, and has no principal
-        yet."""
+        """All loans, most senior first. A refinancing loan is second, and starts at zero."""
         if self.refinancing is None:
             return self.loans
         spare = LoanPlan(0, self.refinancing.rate_bps, self.refinancing.payments)
@@ -306,7 +306,7 @@ class LifePlan:
 
 
 def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -> None:
-    """Raise NumberRefused unless `value`, in 1/unit, is within the limits."""
+    """Raise NumberRefused unless `value` is within the limits. `unit` only scales the message."""
     if not minimum <= value <= maximum:
         raise NumberRefused(field, *(_typed(amount, unit) for amount in (value, minimum, maximum)))
 

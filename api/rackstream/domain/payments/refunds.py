@@ -1,7 +1,7 @@
-"""Signed refunds: a gateway pays its own dollars into a payer's balance, for a receipt.
+"""Signed refunds, by which a gateway pays its own dollars into a payer's balance.
 
-The nonce is bound to the payer and receipt, and the stablecoin accepts each nonce once. A refund is
-therefore paid only once, whoever submits it and however often.
+Each refund is for one receipt. Its nonce is derived from the payer and the receipt, and the
+stablecoin accepts each nonce only once. So a refund cannot be paid twice, whoever submits it.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Computes a holder's income from one share token as the contract does, at any past second.
+"""Computes a holder's income from one cluster's shares at any past time, as the contract does.
 
 `contracts/share/RevenueStream.sol` rounds in two places, and carries both remainders. This module
 repeats the contract's integer arithmetic, so the results agree exactly. It needs no archive node,
 only the events that change the stream or the holder's own shares.
 
-`tests/model/stream.py` has the same stream in exact fractions, to check module and contract.
+The tests compare this module and the contract with exact fractions (`tests/model/stream.py`).
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ class IncomeIndex:
         return replace(self, rates_by_end=dict(self.rates_by_end))
 
     def _streamed(self, time: int) -> tuple[int, int]:
-        """Return the amount streamed from the checkpoint until `time`, and the combined rate of the
-        fundings that have run out by then."""
+        """Return two values: the amount paid out between the checkpoint and `time`, and the total
+        payout rate of the deposits that are fully paid out by `time`."""
         streamed, ended = self.rate * (time - self.checkpoint), 0
         for end, rate in self.rates_by_end.items():
             if end <= time:
@@ -91,7 +91,7 @@ class IncomeIndex:
 
 @dataclass(slots=True)
 class EarnedIncome:
-    """The earnings of a number of share units, in 2⁻⁷² × 10⁻⁶ dollars."""
+    """The income earned by a holding of shares. Amounts are in 2⁻⁷² × 10⁻⁶ dollars."""
 
     units: int = 0
     earned: int = 0

@@ -1,7 +1,7 @@
 """Builds repayment tables for loans: annuity, equal principal, or bullet.
 
-A table has the principal that may be outstanding at the end of each period of 30 days, in 1/10,000
-of what was lent. Its last point is 0.
+A table has one entry for each period of 30 days: the most principal that may still be owed at the
+period's end, in basis points of the amount lent. The last entry is 0.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
 
 
 def max_payment_bps(rate_bps: int, table: tuple[int, ...]) -> int:
-    """Return the largest payment of any period, including interest, in basis points of the loan. It
-    is rounded down like the Facility contract does."""
+    """Return the largest payment of any period, including interest, in basis points of the loan.
+    Interest is rounded down, as in the Facility contract."""
     return max(
         before - after + before * rate_bps * PERIOD_SECONDS // (BPS * YEAR_SECONDS)
         for before, after in pairwise((BPS, *table))

@@ -38,9 +38,9 @@ def parse_digest(text: object, field: str) -> Digest:
 
 
 def reference_of(text: str) -> bytes:
-    """Encode a payment's reference in 32 bytes: from hexadecimal, or text padded with zeros.
+    """Encode a payment's reference in 32 bytes. Text that starts with 0x is read as hexadecimal.
 
-    Raises ValueError if it does not fit.
+    Other text is padded with zeros. Raises ValueError if the reference does not fit.
     """
     if text.startswith("0x"):
         word = bytes.fromhex(text[2:])
@@ -54,7 +54,7 @@ def reference_of(text: str) -> bytes:
 
 
 def gpu_id_of(uuid: str) -> GpuId:
-    """A GPU's id: keccak256 of its UUID in UTF-8, or of its `identity` in a recorded trace."""
+    """A GPU's id: the keccak256 of its UTF-8 UUID. GPUs of a trace use their `identity` as UUID."""
     return GpuId(keccak256(uuid.encode()))
 
 

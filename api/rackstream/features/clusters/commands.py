@@ -204,8 +204,8 @@ async def go_live(
 ) -> None:
     """Take a cluster live: measuring and costs begin with the next full hour.
 
-    Reporters measure only GPUs whose manifest they have. Run the command again with --reporter and
-    --gpus to submit the manifest later.
+    Reporters can measure the GPUs only if they have the GPU manifest. To submit the manifest later,
+    run this command again with --reporter and --gpus.
     """
     from rackstream.features.clusters import gpu_manifests, plans
     from rackstream.features.clusters.reader.registry import late_test_warning
@@ -238,9 +238,9 @@ async def go_live(
 @cluster.sends("suspend", signer="the registrar")
 @cluster_argument
 async def suspend(run: Run, cluster_id: int) -> None:
-    """Stop a cluster's sales of inference, new leases and new loans.
+    """Stop a cluster from selling inference, and from starting new leases and loans.
 
-    Measuring, costs and income go on.
+    The cluster is still measured, and its costs and income are still booked.
     """
     from rackstream.features.clusters import plans
 
@@ -310,7 +310,8 @@ async def schedule_spec(
 ) -> None:
     """Schedule a change of a cluster's specification, such as replacing a broken GPU.
 
-    A change that may cost the holders money needs seven days' notice. Others need one full hour.
+    A change that may cost the holders money needs seven days' notice. Any other change needs one
+    full hour's notice.
     """
     from rackstream.features.clusters import gpu_manifests, held_chips, plans, replacements
 
@@ -388,7 +389,7 @@ async def cancel_spec(run: Run, cluster_id: int) -> None:
 @spec.sends("apply", signer="anybody")
 @cluster_argument
 async def apply_spec(run: Run, cluster_id: int) -> None:
-    """Book the costs from before the newest specification, then apply its reserve terms."""
+    """Apply a new specification's reserve terms, after booking the costs under the previous one."""
     from rackstream.features.clusters import plans
 
     sent = await run.send(await plans.apply_spec(run.platform, run.address, cluster_id))

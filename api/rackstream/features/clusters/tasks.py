@@ -1,8 +1,8 @@
 """The keeper applies a scheduled specification once the epoch before its start is resolved.
 
-Each unapplied specification adds gas to a distribution, so the keeper clears a long backlog in
-batches. A Waterfall before release 0.4.0 does not support batches. For such a Waterfall, the keeper
-applies specifications even if the cluster has no income, and warns if a backlog still builds up.
+Each unapplied specification makes the next distribution cost more gas. So if many are waiting, the
+keeper books their costs in batches. Before release 0.4.0, the Waterfall contract has no batches.
+There the keeper applies specifications even without income, and warns if many are still waiting.
 """
 
 from __future__ import annotations

@@ -155,8 +155,8 @@ async def import_statement(
     """Pay a cluster the income that it earned elsewhere, as listed in a statement.
 
     FILE is an export of Stripe, PayPal, Xero or QuickBooks, the output of `vastai show earnings
-    --raw`, or any table with date, amount and reference. Lines that any account has already paid
-    are skipped.
+    --raw`, or any table with date, amount and reference. A line is skipped if it was already paid,
+    from whichever account.
     """
     from rackstream.features.income.plans.imports import plan_import, require_importer
     from rackstream.features.income.statement_file import read_statement
@@ -216,7 +216,7 @@ def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -
 async def distribute(run: Run, cluster_id: int) -> None:
     """Split a cluster's income between operator, lenders, reserve and holders.
 
-    The operator gets the running cost up to now. Later cost is paid from later income.
+    The operator is assigned the running cost incurred so far. Future costs come from future income.
     """
     from rackstream.features.income.plans.waterfall import plan_distribution
 
@@ -236,7 +236,7 @@ async def distribute(run: Run, cluster_id: int) -> None:
 @cluster_argument
 @click.option("--payee", type=Wallet(), help="Who receives the money. Default: the operator.")
 async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> None:
-    """Withdraw a cluster's running cost for final hours, as far as income has covered it."""
+    """Withdraw the money set aside for a cluster's running cost. Only final hours are paid."""
     from rackstream.features.income.plans.waterfall import plan_cost_withdrawal
 
     payee = payee or run.address

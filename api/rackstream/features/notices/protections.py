@@ -24,7 +24,7 @@ Topic = Literal["gpus", "rights", "income", "rank", "exit"]
 
 
 class Standing(StrEnum):
-    """Whether a protection is in place. CAUTION means it is missing; WARNING is more severe."""
+    """A check's result. CAUTION means that a protection is missing. WARNING is more serious."""
 
     WARNING = "warning"
     CAUTION = "caution"
@@ -41,7 +41,7 @@ class Protection:
     text: str
 
     def term(self, cluster_id: int) -> str:
-        """Format the protection as a line of terms. `Review` sorts lines by their first word."""
+        """Format the result as a plan's term. `Review` groups terms by their first word."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 

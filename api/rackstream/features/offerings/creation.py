@@ -88,8 +88,8 @@ async def create(
 
     1. Check signer and file. Deploy the sponsor's Vehicle, unless an interrupted run left one.
     2. Register the cluster and its share token, with the Vehicle as issuer. Appoint the trustee.
-    3. After the sponsor's `finalize`: compare the terms with the file's, and the contracts with
-       their release. Open the funding.
+    3. Once the sponsor has run `finalize`, check that the terms match the file and that the
+       contracts match their release. Then open the funding.
 
     `sponsor` and `trustee` default to the current ones, or to `sender` for a new cluster.
 
@@ -209,8 +209,8 @@ async def find_offered(
 ) -> Offered | None:
     """Find the registered cluster that matches a cluster file, ignoring failed offerings.
 
-    `sponsor` narrows the search. The name must match too, because identical racks have the same
-    specification until their serial numbers are known.
+    If `sponsor` is given, only that sponsor's clusters match. Names are compared as well as
+    specifications, because identical racks have the same specification until their GPUs are known.
     """
     wanted = (cluster.authorised_shares, tuple(cluster.spec.values()))
     async for event in platform.registry.newest_first(
@@ -241,8 +241,9 @@ async def require_genuine_facility(
 
 
 async def require_genuine_governance(platform: Platform, vehicle: Vehicle, cluster_id: int) -> None:
-    """Raise Conflict unless the Vehicle and its governor, if it has one, were created from their
-    release's code. That covers Covenants and Auction, which the Vehicle's constructor creates."""
+    """Raise Conflict unless the Vehicle and its voting contract were created from released code.
+    This also verifies Covenants and Auction, which the Vehicle's constructor creates. A Vehicle
+    without a voting contract is not checked."""
     governance = await governance_of(vehicle)
     if governance is None or governance.governor is None:
         return
@@ -332,7 +333,7 @@ def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
 
 
 def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:
-    """Return the offering's terms as `release` stores them: older ones have no payment limits."""
+    """Return the terms as `release` stores them. Older releases drop the loans' payment limits."""
     loans = tuple(replace(loan, payment_bps=ANY_PAYMENT_BPS) for loan in offering.loans)
     return replace(offering, loans=loans) if release.name in OLDER_RELEASES else offering
 
@@ -358,7 +359,7 @@ async def _require_replacement_notice(platform: Platform) -> None:
 
 
 async def _has_name(platform: Platform, cluster_id: int, cluster: ClusterFile) -> bool:
-    """Whether the cluster's share has the file's name, or is not registered yet."""
+    """Whether the cluster's share token is named as in the file. True if it has no token yet."""
     address = (await platform.registry.cluster(cluster_id)).share
     if address is None:
         return True
@@ -485,8 +486,9 @@ async def _find_unused_vehicle(
 async def was_created_by(platform: Platform, contract: Contract, creation: bytes) -> bool:
     """Whether the contract was deployed with the creation code `creation`.
 
-    Comparing the deployed code is not enough: another constructor could return the same code, but
-    store a debt to the sponsor. The creating transaction is found through the constructor's event.
+    Comparing the deployed code is not enough. A forged constructor could deploy the same code with
+    different storage, such as a debt to the sponsor. So this checks the deploying transaction,
+    found through the event that the constructor emits.
     """
     async for event in contract.newest_first(
         [CREATION_EVENTS[contract.abi.name]], from_block=first_block(platform)

@@ -35,7 +35,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """A payer's money for inference. The times are 0 unless a withdrawal is requested."""
+    """A payer's money for inference. Both times are 0 unless the payer has asked to withdraw."""
 
     payer: Address
     balance_usd6: int
@@ -61,7 +61,7 @@ class RegisteredModel:
 
 @dataclass(frozen=True, slots=True)
 class Royalties:
-    """A model's total earnings, and the amount owed to its payee for all the payee's models."""
+    """Royalties: `earned_usd6` is for one model, `owed_usd6` for all models of the same payee."""
 
     earned_usd6: int
     owed_usd6: int
@@ -69,7 +69,7 @@ class Royalties:
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """A stuck payment. `obstacle` says why it cannot be forwarded yet."""
+    """A payment that never reached its cluster. `obstacle` says why it cannot be forwarded yet."""
 
     payment: StuckPayment
     obstacle: str | None = None
@@ -92,7 +92,7 @@ async def read_balance(platform: Platform, payer: Address) -> Balance:
 async def read_sessions(platform: Platform, payer: Address) -> list[Session]:
     """Read the current state of every session key that the payer ever authorised, newest first.
 
-    The payer's own address is listed too, for each gateway that locked money with its signature.
+    If the payer's own key signed a lock for a gateway, that key is listed too, once per gateway.
     """
     payments = platform.get(InferencePayments)
     events = payments.newest_first(

@@ -15,7 +15,7 @@ DECIMALS: Final = 8
 """Decimal places of converted amounts: enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
-"""An older rate is not used for current amounts. Five days covers the ECB's Easter break."""
+"""The age limit of a rate for current amounts. The ECB publishes none for four days at Easter."""
 
 MISSING: Final = "missing"
 
@@ -45,7 +45,7 @@ class DailyRates:
     is_ecb: bool
 
     def on(self, day: date) -> DailyRate | None:
-        """That day's rate; None if it is missing. On ECB holidays, the previous rate applies."""
+        """Return the rate for `day`, or None. If the ECB was closed, its previous rate applies."""
         while self.is_ecb and day not in self.per_dollar and is_ecb_closed(day):
             day -= timedelta(days=1)
         return DailyRate(day, self.per_dollar[day]) if day in self.per_dollar else None

@@ -27,10 +27,11 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""No wholesale price is this high. So "8,512" ct/kWh must mean 8.512, not 8512."""
+"""A bound above any wholesale price. It settles ambiguous numbers: "8,512" ct/kWh must mean 8.512,
+because 8512 would exceed the bound."""
 
 _DISPATCH_SECONDS: Final = 300
-"""Markets price five-minute intervals. The New York market (NYISO) adds prices in between."""
+"""The shortest regular price interval. New York's market (NYISO) has extra prices in between."""
 
 _NEGATIVE: Final = re.compile(r"[-−–]\s*(.+)|\((.+)\)|(.+)-")
 _DECIMAL_COMMA: Final = re.compile(r"\d+,\d{1,2}")
@@ -39,7 +40,8 @@ _DIGIT: Final = re.compile(r"\d")
 
 @dataclass(frozen=True, slots=True)
 class PowerPrices:
-    """Electricity prices in micro-dollars per kWh, by each interval's start (end if `is_end`).
+    """Electricity prices in micro-dollars per kWh. `by_time` is keyed by the start of each
+    interval, or by its end if `is_end` is true.
 
     Attributes:
         notes: What the user should know about how the file was read, in sentences.
@@ -93,7 +95,7 @@ class PowerPrices:
         return (time - self.is_end) // EPOCH_SECONDS
 
     def _change_of_length(self, times: Sequence[int]) -> str:
-        """Return advice if the length of the file's intervals changes exactly once; else ""."""
+        """Return advice for an error message if the intervals change length once; otherwise ""."""
         steps: dict[int, int] = {}
         for time in times:
             epoch = self._epoch_of(time)

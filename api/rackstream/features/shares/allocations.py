@@ -30,7 +30,8 @@ _QUALIFIER = re.compile(
     r"|zwischen|[-:.()]",
     re.IGNORECASE,
 )
-"""Words that can accompany "Total" in a sum's label. Other words make it a name: "Total Ltd"."""
+"""Words allowed next to "Total" in a row of sums. With other words, as in "Total Ltd", the cell is
+read as a name."""
 
 
 def read_allocations(

@@ -63,7 +63,8 @@ async def waiting(run: Run, owner: Address | None) -> None:
 @cluster_argument
 @click.option("--to", type=Wallet(), help="Who votes with your shares. Default: you.")
 async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
-    """Activate your shares' votes by delegating them. Do this before voting on a proposal opens."""
+    """Delegate your votes, by default to yourself. Only shares that were delegated before voting on
+    a proposal opens can vote on it."""
     from rackstream.features.votes import plans
 
     plan = await plans.delegate(run.platform, run.address, cluster_id, to or run.address)
@@ -151,7 +152,7 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
 @vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
-    """Make the holders the sponsor, so they can vote. For contract releases 0.2.0 and 0.3.0."""
+    """Make the holders the sponsor. In contract releases 0.2.0 and 0.3.0, this lets them vote."""
     from rackstream.features.loans.messages.calls import describe_state, short_id
     from rackstream.features.loans.reader.vehicles import find_call
     from rackstream.features.offerings.reader.vehicles import vehicle_of

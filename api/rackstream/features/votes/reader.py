@@ -38,7 +38,8 @@ MAX_PAST: Final = 20
 """The maximum number of finished proposals to read. The newest are read."""
 
 _OPEN_SECONDS: Final = EXECUTION_SECONDS + 2 * SECONDS_A_DAY
-"""How long a proposal can stay open after its planned end. A late quorum adds up to two days."""
+"""How long a proposal can stay open after voting was planned to end. This includes two days by
+which voting is extended if the quorum is reached late."""
 
 _OPEN: Final = (ProposalState.PENDING, ProposalState.ACTIVE, ProposalState.SUCCEEDED)
 _CONFLICTED: Final = (Exclusion.SPONSOR, Exclusion.OPERATOR, Exclusion.RELATED)
@@ -72,8 +73,8 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class RelatedDelegation:
-    """A delegation from a sponsor, operator or related party, none of whom may vote. `votes` is the
-    delegate's total, from all wallets."""
+    """A delegation by a sponsor, operator or related party. These parties may not vote. `votes` is
+    the delegate's total, including votes from other wallets."""
 
     delegator: Address
     exclusion: Exclusion
@@ -83,9 +84,9 @@ class RelatedDelegation:
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """A proposal, with votes in 10⁻⁶ shares. Until the snapshot, `quorum` changes with the supply.
+    """A proposal. Votes are in 10⁻⁶ shares. `quorum` follows the share supply until `snapshot_at`.
 
-    `description` is the proposer's text. It can be any bytes, and may not match the calls.
+    `description` is the proposer's untrusted text. It can be any bytes, and can misstate the calls.
     """
 
     id: int
@@ -114,7 +115,8 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A call that needs the holders' objection. An earlier objection expires at `lapses_at`."""
+    """A call to which the holders need to object. If they have objected before, `lapses_at` is when
+    that objection expires."""
 
     cluster_id: ClusterId
     call: PendingCall
@@ -157,8 +159,8 @@ class Votes:
 
 @dataclass(frozen=True, slots=True)
 class WaitingVote:
-    """A proposal that waits for an account. If the account has `votes`, it has yet to vote.
-    Otherwise it has shares, and must delegate before the snapshot."""
+    """A proposal on which an account still has to act. If `votes` is above 0, the account must
+    vote. If it is 0, the account must first delegate its shares, before the snapshot."""
 
     cluster_id: ClusterId
     proposal: Proposal
@@ -211,8 +213,8 @@ class VoteReader:
         return Seat(cluster_id, vehicle, governor, share, is_sponsor=governance is None)
 
     async def is_governor(self, account: Address, vehicle: Vehicle, cluster_id: int) -> bool:
-        """Whether `account` is a genuine voting contract for this Vehicle. Old Vehicles need this
-        check, because no registrar verifies their sponsor."""
+        """Whether `account` is a genuine voting contract for this Vehicle. An old Vehicle's voting
+        contract is its sponsor, whose code the registrar has not verified."""
         platform, key = self._platform, (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)

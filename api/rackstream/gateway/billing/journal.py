@@ -54,7 +54,7 @@ class Journal:
             raise self.failure
 
     async def write(self, entry: JournalEntry) -> None:
-        """Write `entry` durably. After StoreUnavailable, it may or may not have been written."""
+        """Write `entry` durably. If this raises StoreUnavailable, the entry may still be stored."""
         self.require_working()
         if entry.receipt.is_open:
             self._in_progress.add(entry.receipt.id)
@@ -64,7 +64,6 @@ class Journal:
         await written
 
     def unwritten_payers(self) -> set[Address]:
-        """The payers of the entries that are not written yet."""
         return {entry.receipt.payer for entry, _ in self._writing + self._waiting}
 
     def ended(self, receipt_id: bytes) -> None:
@@ -108,7 +107,8 @@ class Journal:
                 written.set_exception(self.failure)
 
     async def _close_open(self) -> None:
-        """Close the receipts of interrupted answers, including answers that end in the meantime."""
+        """Close all open receipts except those of answers in progress. Repeat if one of those
+        answers ends meanwhile."""
         while True:
             live = set(self._in_progress)
             await self._store.close_open(live)

@@ -4,8 +4,8 @@ A request is retried only if the owner certainly has not served it: the process 
 answered that it is not the owner. If the owner fails later, the client gets 503 or a broken stream,
 just as if a single-process gateway were killed.
 
-Unpaid requests and x402 payments both go to the owner of the LEAD partition. So the process that
-accepts an x402 payment has also made the offer, and knows the offered price.
+Unpaid requests and x402 payments both go to the process that owns the partition LEAD. So the same
+process quotes a price in its 402 response, and later checks the payment against that price.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from rackstream.store.processes import LEAD, partition_of
 _log = structlog.get_logger(__name__)
 
 OWNER_SECONDS: Final = 30.0
-"""How long a request waits for its partition to get an owner. A dead owner is evicted sooner."""
+"""How long a request waits for its partition to get an owner. This outlasts a failover."""
 
 _RETRY_SECONDS: Final = 0.1
 

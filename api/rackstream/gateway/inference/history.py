@@ -1,8 +1,8 @@
 """Rewrites a chat history into a form that every model server accepts.
 
-Clients send the whole conversation with each request. Unsupported parts are therefore converted,
-because rejecting one would also fail every later request. A part is converted the same way each
-time, so that the prompt's prefix stays in the server's cache.
+Clients resend the whole conversation with each request. If the gateway rejected an unsupported
+part, every later request would fail too, so it converts the part instead. The conversion always
+gives the same text, so that the server can reuse its cache of the prompt's prefix.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ Fields = dict[str, Any]
 
 
 def parse_body(body: bytes) -> object:
-    """Parse a request's JSON, or raise Malformed. Lone surrogates become `?`, because JavaScript
-    clients produce them when they shorten a tool's result."""
+    """Parse a request's JSON, or raise Malformed. Unpaired UTF-16 surrogates are replaced by `?`.
+    JavaScript clients produce them when they cut a tool's result in the middle of a character."""
     try:
         return parse_json(body, "body")
     except Malformed:
@@ -61,16 +61,16 @@ def text_of(content: object, place: str, *, is_question: bool = False) -> str:
 
 
 def is_question(before: list[Fields], is_last: bool) -> bool:
-    """Whether a user message that follows `before` is the newest question. A message right after a
-    tool's result is not, because some clients send the tool's image that way."""
+    """Whether a user message is the newest question. `before` are the preceding messages. A message
+    right after a tool's result is no question: some clients send the tool's image in it."""
     return is_last and not (before and before[-1].get("role") == "tool")
 
 
 def arranged(given: list[Fields]) -> list[Fields]:
     """Merge and reorder messages so that all chat templates accept them.
 
-    1. Leading system messages are merged. Many templates reject or move a later system message, so
-       it becomes a marked part of the adjacent user message or tool result.
+    1. System messages at the start are merged. Later ones are wrapped in a tag and added to the
+       adjacent user message or tool result, because many templates reject or move them.
     2. Consecutive messages of the user become one.
     3. A tool's result comes before any text that was added while the tool ran.
     """

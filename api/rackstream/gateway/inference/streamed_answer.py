@@ -30,10 +30,10 @@ _MAX_WAITING_BYTES: Final = 256 * 1024
 
 
 class StreamedAnswer:
-    """Relays a streamed answer and charges for it as it is sent. Always call `close`.
+    """Relays a streamed answer, and charges for it while sending. Always call `close`.
 
-    If the client disconnects before the server has reported the input tokens, `count_input` queries
-    them. `free_slot` is called on close.
+    `count_input` asks the model server for the number of input tokens. It is used if the client
+    disconnects before the stream has reported that number. `close` calls `free_slot`.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class StreamedAnswer:
         """The bytes for the client. Each piece is recorded before it is yielded."""
 
     def follows(self, sent: bytes) -> None:
-        """Record the bytes that the customer received before the stream, for the receipt's hash."""
+        """Add bytes that were sent before the stream began to the answer's hash in the receipt."""
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:
@@ -127,8 +127,8 @@ class StreamedAnswer:
         return self._format.event(event, data)
 
     def _failure(self, reading: asyncio.Task[bool]) -> BaseException | None:
-        """Return the error that cut the stream short, or None if the answer is complete. A complete
-        answer may lack `[DONE]`."""
+        """Return the error that cut the stream short, or None if the answer is complete. An answer
+        can be complete even if the server never sent the closing `[DONE]` event."""
         error = reading.exception()
         if self._meter.is_complete or (error is None and reading.result()):
             return None

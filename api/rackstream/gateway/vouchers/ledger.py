@@ -10,12 +10,12 @@ In 10⁻⁶ dollars, for a channel (one session key of a payer at this gateway):
 of the requests in progress. `credit` caps the payer's unsecured debt. The other values are on
 chain: `limit` is the session key's spending limit, and `requested` is a pending withdrawal.
 
-A request is served if its maximum cost fits both rooms. The unspent part of a lock counts only for
-its own channel. A request that would leave more than `lock_above` uncovered needs a lock.
+A request is served if its maximum cost fits both the channel's room and the payer's room. A *lock*
+reserves part of the payer's balance on chain for one channel, and only that channel can spend it. A
+request needs a lock if it would raise `uncovered` above `lock_above`.
 
-A lock counts while it has enough confirmations and does not expire soon. Otherwise its amount
-counts as part of the payer's balance. The amount returns to the balance if the lock expires, or if
-a reorganisation removes the lock's block.
+A lock counts only while it has enough confirmations and does not expire soon. Otherwise its amount
+is treated as ordinary balance, because expiry or a reorganisation would return it to the balance.
 """
 
 from __future__ import annotations
@@ -34,13 +34,11 @@ from rackstream.gateway.billing.request_payment import LOCK_STEP_SECONDS, LockNe
 from rackstream.types import Address, Signature
 
 EXPIRY_MARGIN_SECONDS: Final = 900
-"""A session key must stay valid this long after a request, so that its charge can still be
-collected. A lock must last as long to count.
-"""
+"""A session key must stay valid this long after a request, so that the charge can be collected. A
+lock that expires within this time is ignored."""
 
 LOCK_SECONDS: Final = 6 * 3_600
-"""The duration of a lock: long enough to be worth its transaction. The contract's limit is one day.
-"""
+"""A lock lasts this long, because each renewal costs a transaction. The contract allows a day."""
 
 WITHDRAWAL_WINDOW_SECONDS: Final = 86_400
 """A withdrawal request lapses this long after it is due, as in InferencePayments."""
@@ -49,15 +47,15 @@ WITHDRAWAL_WINDOW_SECONDS: Final = 86_400
 _MAX_USED: Final = 4_096
 
 _ROOM_SHARE: Final = 4
-"""A request without `max_tokens` holds at most 1/_ROOM_SHARE of what its payer can still pay."""
+"""A request without `max_tokens` reserves at most its payer's spendable amount divided by this."""
 
 
 class LockState(StrEnum):
     """The state of a portion of a payer's locked funds.
 
-    OWED: served and not collected. HELD: reserved by requests in progress. UNUSED: free for more
-    requests. UNCOUNTED: does not count as a lock, because it has too few confirmations, expires
-    soon, or has expired.
+    OWED funds are charged, but not collected yet. HELD funds are reserved by requests in progress.
+    UNUSED funds are free for more requests. UNCOUNTED funds secure nothing, because their lock has
+    too few confirmations, expires soon, or has expired.
     """
 
     OWED = "owed"
@@ -70,8 +68,8 @@ class LockState(StrEnum):
 class Payer:
     """A payer's on-chain balance and its channels at this gateway.
 
-    `credit_usd6` caps the payer's unsecured debt, since another gateway could collect the balance
-    first. `lock_above_usd6` is the most that one channel may owe without a lock.
+    `credit_usd6` caps the payer's debt that no lock secures. Such debt is a risk, because another
+    gateway could empty the balance first. One channel may owe `lock_above_usd6` without a lock.
     """
 
     address: Address
@@ -110,7 +108,7 @@ class Payer:
 
 @dataclass(slots=True)
 class Channel:
-    """The spending state of one payer's session key. `signature` is the highest voucher's."""
+    """The spending state of one session key. `signature` belongs to its highest voucher."""
 
     payer: Payer
     key: Address
@@ -140,8 +138,9 @@ class Channel:
 
     @property
     def is_invalid(self) -> bool:
-        """Whether the session key was never authorised, or was revoked. A revoked key's limit
-        equals the amount collected plus the amount locked. Its expiry is the lock's end, or 0."""
+        """Whether the session key was never authorised, or was revoked. Revoking a key lowers its
+        limit to the amount collected plus the amount locked, and sets its expiry to the lock's end
+        (or 0)."""
         ends_with_lock = self.expires_at == self.locked_until and (
             self.limit_usd6 == self.collected_usd6 + self.locked_usd6
         )
@@ -165,8 +164,8 @@ class Channel:
     def use_voucher(self, voucher: Voucher, max_usd6: int) -> None:
         """Accept a verified voucher for a request that costs at most `max_usd6`.
 
-        Each amount is accepted only once. Collecting makes vouchers public, so a stranger could
-        otherwise replay one and spend its remainder. Raises VoucherTooLow.
+        Raises VoucherTooLow if the amount was used before. A collected voucher is public on chain,
+        so otherwise a stranger could resend it and spend the part that is not yet charged.
         """
         amount = voucher.cumulative_usd6
         if amount <= self.used_above_usd6 or amount in self.used:
@@ -231,10 +230,10 @@ class Channel:
         )
 
     def amount_to_hold(self, cost: Cost, now: int, *, needs_voucher: bool) -> int:
-        """Return the amount to hold for a request: at least `cost.least_usd6`.
+        """Return the amount to reserve for a request. It is at least `cost.least_usd6`.
 
-        Any higher amount is capped at a quarter of what the payer can still pay, to leave room for
-        other requests. A higher amount also never requires a new voucher or lock.
+        More is reserved only if that needs no new voucher or lock, and only up to a quarter of what
+        the payer can still spend. The rest is left for the payer's other requests.
         """
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6
@@ -335,7 +334,7 @@ class Channel:
         )
 
     def waits_for_collection(self, max_usd6: int, now: int) -> bool:
-        """Whether a request is blocked only by the credit limit, which a collection would free."""
+        """Whether the request would fit the credit limit if the payer's debts were collected."""
         owed = sum(channel.owed_usd6(now) for channel in self.payer.channels)
         payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
         return max_usd6 <= replace(self, payer=payer).room_usd6(now)
@@ -420,6 +419,5 @@ class Hold:
         return added
 
     def release(self) -> None:
-        """Release the part of the hold that was not charged."""
         self._set_aside(self.charged_usd6 - self.max_usd6)
         self.max_usd6 = self.charged_usd6

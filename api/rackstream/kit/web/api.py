@@ -1,7 +1,7 @@
 """Shared parts of REST routes: parameters, and answers that clients can cache.
 
-The ETag is a digest of the answer. A client that sends it back gets 304 without a body until there
-is a new final block.
+An answer's ETag is a hash of its body. A client that sends the ETag in `If-None-Match` gets an
+empty 304 response while the answer is unchanged. A new final block changes the answer.
 """
 
 from __future__ import annotations

@@ -4,12 +4,12 @@ Anybody may call `finalize`, and one call is enough, so the reporters take turns
 
 1. For each cluster, take the oldest epoch that is not final, as the report indexer read it. If it
    is disputed, skip the cluster until the dispute is settled: later epochs have to wait for it.
-2. Check whose turn it is. The time after the end of the dispute window is divided into rounds of
-   60 s. In round r, reporter (e + c + r) mod n finalizes epoch e of cluster c. If a reporter fails,
-   the next one follows after a round; clusters that are due together are spread over the reporters.
+2. Check whose turn it is. The time after the end of the dispute window is divided into rounds of 60
+   s. In round r, reporter (e + c + r) mod n finalizes epoch e of cluster c. So if one reporter
+   fails, the next takes over a round later. Adding c spreads the clusters over the n reporters.
 3. Ask the contract how many epochs it would finalize now. If none (another account was faster, or
    this machine's clock is ahead of the chain's), do nothing.
-4. Otherwise call `finalize`, which counts all epochs of the cluster whose window is over. If two
+4. Otherwise call `finalize`, which finalizes every epoch whose dispute window is over. If two
    accounts call it at the same time, the second call has no effect and costs little gas.
 """
 

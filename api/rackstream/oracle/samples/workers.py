@@ -19,8 +19,8 @@ from typing import Final, TypeVar, TypeVarTuple
 from rackstream.errors import Unavailable
 
 LARGE_GPUS: Final = 4_096
-"""Clusters with more GPUs count as large: they are computed in worker processes, and their batches
-are compressed into blocks. It is also the approximate size of one job."""
+"""A cluster with more GPUs than this is large. Its figures are computed in worker processes, in
+jobs of about this many GPUs, and its batches are compressed into blocks."""
 
 PROCESSES: Final = min(os.cpu_count() or 1, 8)
 
@@ -41,7 +41,7 @@ class Workers:
     async def run_on_arrays(
         self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
     ) -> _Result:
-        """Run a pure numpy function in a thread. Python loops over samples would hold the GIL."""
+        """Run a pure numpy function in a thread. Avoid Python loops in it: they hold the GIL."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def run(
@@ -73,15 +73,15 @@ class Workers:
 
 
 def _keep_freed_memory() -> None:
-    """Make glibc reuse freed memory. New pages otherwise take a fifth of a shard's computing time.
+    """Make glibc keep freed memory. Getting new pages would take a fifth of a shard's computation.
 
-    After a block below 32 MiB is freed, glibc retains up to twice that block's size in free memory.
+    The trick is to free one block just below 32 MiB. glibc then keeps up to twice that much.
     """
     bytes(31 * 1024 * 1024)
 
 
 def _prepare() -> None:
-    """Lower a worker's priority, and make it exit with the reporter, even if that is killed."""
+    """Lower a worker's priority. Make the worker exit when the reporter ends or is killed."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     _keep_freed_memory()
     # Jobs make many objects, but hardly any cycles.

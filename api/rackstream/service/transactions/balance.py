@@ -1,7 +1,8 @@
 """Forecasts for how many days an account can pay for its service's transactions.
 
 1. The daily cost is that of the last 24 hours, or the last week's daily average if that is higher.
-2. If the rest of that week had no transactions, the daily cost is at least that of a `PlannedDay`.
+2. If the six days before the last 24 hours had no transactions, the history is too short. The daily
+   cost is then at least the service's own estimate, its `PlannedDay`.
 3. Current prices apply, both to gas and to the data that OP Stack chains publish on L1. The gas
    price is capped at the service's fee limit, and the daily cost at the service's daily budget.
 """
@@ -38,15 +39,15 @@ _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
-"""A service is not ready if its balance lasts fewer days than this. The limit is above zero because
-nodes require a balance above a transaction's actual cost."""
+"""A service reports that it is not ready if its balance lasts fewer days than this. The limit is
+above zero, because a node accepts a transaction only if the balance exceeds its actual cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0
 _EMPTY_SECONDS: Final = 5.0
 
 _SIGNATURE_BYTES: Final = 67
-"""The size of a signature in RLP. It is cut off, because the L1 fee query takes unsigned data."""
+"""The size of a signature in RLP. The L1 fee query takes a transaction without these bytes."""
 
 
 @dataclass(frozen=True, slots=True)

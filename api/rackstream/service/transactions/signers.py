@@ -28,10 +28,10 @@ class SigningAccount(Protocol):
     def failure(self) -> Unavailable | None: ...
 
     async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
-        """Sign an EIP-712 message. In the signature, v is 27 or 28, and s is in the lower half.
+        """Sign an EIP-712 message. The signature is canonical: v is 27 or 28, and s is low.
 
-        Pass `affects_health=False` for messages that strangers request, so that a refusal does not
-        mark the signer as failing.
+        Pass `affects_health=False` if an outsider chose the message. If the signer refuses such a
+        message, the signer is not marked as failing.
         """
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
@@ -45,8 +45,6 @@ class SigningAccount(Protocol):
 
 
 class LocalSigner:
-    """Signs with a private key that is held in this process."""
-
     place = "this process"
     failure: Unavailable | None = None
 

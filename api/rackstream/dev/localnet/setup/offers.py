@@ -22,13 +22,12 @@ from rackstream.features.trades.plans import OfferDraft, TradePlanner
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 HOURS = 29 * 24
-"""How long the offers stay valid, in hours."""
 
 SECOND_RENT_USD6 = 1_600_000
 """The price of a GPU-hour in the second cluster, for its customers and in its offer."""
 
 _MAX_SHARES = 100_000
-"""The maximum whole shares per offer, so that a small cluster's seller can cover two offers."""
+"""The most whole shares in an offer. With more, a small cluster's seller could not make two."""
 
 _MAKER = dev_accounts.SHARE_LENDER
 _MAKER_FUNDS_USD6 = 100_000 * USD
@@ -47,8 +46,8 @@ class _Market:
 
 
 async def fund_traders(actors: Actors) -> None:
-    """Fund the first holder, which the guides use for buying. Also admit and fund the account that
-    bids for shares and lends against them."""
+    """Give dollars to the first holder, the account that buys shares in the guides. Also admit and
+    fund the account that bids for shares and lends against them."""
     await actors.fund(dev_accounts.HOLDERS[0], 10_000 * USD)
     await actors.admit(_MAKER)
     await actors.fund(_MAKER, _MAKER_FUNDS_USD6)

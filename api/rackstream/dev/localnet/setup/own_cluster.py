@@ -1,6 +1,6 @@
-"""This machine as a cluster, which sells the models of `rackstream up --model-server`.
+"""Makes this machine a cluster that sells inference, for `rackstream up --model-server`.
 
-It has no history and no made-up customers: all its income is from its user's requests.
+The cluster has no history and no simulated customers. Its only income is from the user's requests.
 """
 
 from __future__ import annotations
@@ -59,8 +59,8 @@ async def find_gpus() -> Hardware | str:
 
 
 async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnCluster:
-    """Take a cluster of this machine's GPUs live, and offer half of its shares. If `found` is an
-    error message, the cluster has one synthetic GPU."""
+    """Create a live cluster from this machine's GPUs, and offer half of its shares for sale. If
+    `found` is an error message instead of hardware, the cluster gets one synthetic GPU."""
     is_real = isinstance(found, Hardware)
     own = OwnCluster(
         cluster_id=await next_cluster_id(actors),

@@ -167,8 +167,8 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
 async def request(run: Run, cluster_id: int, **changes: Any) -> None:
     """Request one change to an offered cluster. Your request counts as your consent.
 
-    Before contract release 0.4.0, open loans keep paying the old payee after a change of payee. If
-    you agree to a new payee, you therefore also agree to block further deposits to those loans.
+    Before contract release 0.4.0, a change of payee does not affect open loans: they keep paying
+    the old payee. By agreeing to a new payee, you also agree to block deposits to those loans.
     """
     await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
 
@@ -207,8 +207,8 @@ async def wind_up(
     """Propose to sell a cluster and retire it permanently. This counts as your consent.
 
     Once the offices and the holders have agreed, the payer runs `consent execute`. That opens an
-    auction, with the price as its first bid. Lenders are repaid first. Before contract release
-    0.4.0 there is no vote and no auction, but 14 days of notice.
+    auction, in which the payer's price is the first bid. The proceeds repay lenders first. Before
+    contract release 0.4.0, a notice period of 14 days replaces the vote and the auction.
     """
     from rackstream.features.loans.plans.borrowing import winding_up
 
@@ -224,7 +224,7 @@ async def wind_up(
 async def draw_reserve(
     run: Run, cluster_id: int, amount: int, payee: Address, document: bytes
 ) -> None:
-    """Propose, and agree to, a payment from the reserve above the trustee's yearly limit."""
+    """Propose a payment from the reserve beyond the trustee's yearly limit, and consent to it."""
     from rackstream.features.loans.plans.calls import reserve_draw
 
     call = reserve_draw(run.platform, cluster_id, amount, payee, document)

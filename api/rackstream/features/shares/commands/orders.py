@@ -94,7 +94,7 @@ async def recover(
 @legal_order.sends("confirm", signer="the cluster's trustee")
 @_order_argument
 async def confirm(run: Run, order_id: int) -> None:
-    """Confirm a proposed order, and keep the shares of a forced transfer frozen for it."""
+    """Confirm a proposed order. The shares of a forced transfer then stay frozen for that order."""
     await _act(run, order_id, "confirm")
 
 
