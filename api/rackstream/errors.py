@@ -85,8 +85,8 @@ class Malformed(InvalidInput):
 class MistypedAddress(Malformed):
     """The checksum of an address is wrong.
 
-    Messages must not show the address with a corrected checksum. Users would paste that address,
-    although it is still the wrong account.
+    Messages must not show the address with a corrected checksum. The typing error would still be in
+    it, and a user who copied it would pay the wrong account.
     """
 
     ADVICE: ClassVar[str] = "Copy it again from its source"
@@ -152,7 +152,7 @@ class NotMeasuredYet(InvalidInput):
 
 
 class TableRefused(InvalidInput):
-    """A table file is invalid. `row` is the faulty line, where the header is line 1, or None."""
+    """A table file is invalid. `row` is the number of the bad line, if known. The header is 1."""
 
     code = "trace-refused"  # as in 0.1.0, which read only traces
 
@@ -285,7 +285,7 @@ class Conflict(RackstreamError):
 
 
 class ProposalRefused(Conflict):
-    """A reporter refused to sign a proposal. If `is_passing` is true, a retry may succeed."""
+    """A reporter refused to sign a proposal. `is_passing` means that the cause is temporary."""
 
     code = "proposal-refused"
 
@@ -415,7 +415,7 @@ class Unavailable(RackstreamError):
 
 
 class ChainUnavailable(Unavailable):
-    """A node does not answer. The message has only its host: the URL's path is often a secret."""
+    """A node does not answer. The message shows only the host, as the URL may hold a secret."""
 
     code = "chain-unavailable"
 
@@ -487,7 +487,7 @@ class ChainTimeout(Unavailable):
 
 
 class StoreUnavailable(Unavailable):
-    """The database does not answer. The message quotes nothing from its URL but the host."""
+    """The database does not answer. The message shows the host, but no other part of the URL."""
 
     code = "store-unavailable"
 
@@ -516,7 +516,7 @@ class Busy(Unavailable):
 
 
 class Overloaded(Unavailable):
-    """The service is at a limit. The client should keep its data and try again."""
+    """The service is at capacity. The client should keep its data and send it again later."""
 
     code = "overloaded"
 
@@ -580,6 +580,6 @@ class SourceUnavailable(Unavailable):
 
 
 class TransactionRefused(Conflict):
-    """A contract would refuse the transaction now; the message is a sentence for the signer."""
+    """A contract would refuse the transaction now. The message is written for the user to read."""
 
     code = "transaction-refused"

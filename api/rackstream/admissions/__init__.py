@@ -1,1 +1,1 @@
-"""The admission service: takes investors' applications, and admits those that are approved."""
+"""The admission service: receives investors' applications, and admits the approved investors."""

@@ -1,1 +1,1 @@
-"""Files with the samples of final hours, which reporters write and auditors read."""
+"""The archive: files with the samples of final hours. Reporters write it, and auditors read it."""

@@ -1,13 +1,13 @@
-"""Traces a payment from its receipt through the waterfall and the share's stream to its recipients.
+"""Traces a payment from its receipt, through the cluster's waterfall, to its final recipients.
 
 1. Verify the receipt: the gateway's signature, and the Merkle proof under a collection's root
    (`ProvenReceipt`). The receipt's source is not trusted.
-2. Determine how much of the charge was paid. The collection's calldata and events show which part
-   of the requested amount the voucher paid for the cluster. Any unpaid rest is traced through later
-   collections in the same way. An x402 payment is traced by `x402_payment_tracer.py` instead.
-3. Subtract the platform fee and the model's royalty in proportion.
-4. Attribute the income to the levels of the waterfall and then to the share's holders, from their
-   events and by the rules in `rackstream.domain.revenue`.
+2. Determine how much of the charge was paid. The collection's calldata shows how much the gateway
+   requested, and its events show how much it got. If some is unpaid, repeat this for the later
+   collections. For an x402 payment, `x402_payment_tracer.py` does this step.
+3. Subtract the payment's proportional part of the platform fee and of the model's royalty.
+4. Divide the rest among the levels of the waterfall, and then among the holders. This replays the
+   contracts' events with the rules in `rackstream.domain.revenue`.
 
 Everything is read from events, calldata and current state, so no archive node is needed.
 """
@@ -86,8 +86,8 @@ class PaymentTracer(TraceReader):
     # -- from the receipt to income ---------------------------------------------------------------
 
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
-        """Trace the payment from the payer to the waterfall. Returns the payment's part in each
-        IncomeReceived event, by log position."""
+        """Trace the payment from the payer to the waterfall. One IncomeReceived event can combine
+        many payments. Returns this payment's amount in each such event, keyed by log position."""
         receipt, root = trace.proven.receipt, trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
@@ -155,8 +155,8 @@ class PaymentTracer(TraceReader):
         return parts
 
     async def _work(self, receipt: PaidFor, works: Iterable[Work]) -> Work:
-        """Pick the `Work` for the receipt's cluster and model, or else one for the cluster
-        alone."""
+        """Pick the `Work` that matches the receipt's cluster and model. If there is none, return a
+        `Work` without a model."""
         for work in sorted(works):
             if work.cluster_id == receipt.cluster_id and work.model_id != NO_MODEL:
                 owner = await self._models.owner_of(work.model_id)
@@ -176,8 +176,9 @@ class PaymentTracer(TraceReader):
     ) -> None:
         """Divide `paid` into platform fee, royalty and income, and add the income to `incomes`.
 
-        The amounts come from the events with `root` that follow `collected`. For vouchers, `of` is
-        the receipt's work and the total collected for it. An x402 batch has only one work.
+        The proportions come from the events that follow the event `collected` and name `root`. A
+        voucher collection can cover several `Work`s, so `of` gives the receipt's `Work` and the
+        total collected for it. An x402 batch covers only one, and needs no `of`.
         """
         cluster_id = trace.proven.receipt.cluster_id
         events = [
@@ -355,8 +356,8 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
 def _paid(
     due: Fraction, payer: Address, key: Address, collected: Sequence[CollectedPart], work: Work
 ) -> Fraction:
-    """Return how much of `due` a collection paid. If the payer's key paid only a fraction of the
-    amount requested for `work`, the same fraction of `due` counts as paid."""
+    """Return how much of `due` a collection paid. A collection may get less from a key than it
+    requested for `work`. The same fraction of `due` then counts as paid."""
     mine = [part for part in collected if part[:3] == (payer, key, work)]
     requested = sum(part.requested_usd6 for part in mine)
     received = sum(part.collected_usd6 for part in mine)

@@ -1,10 +1,10 @@
 """Combines many chain reads into one request.
 
-Contract calls are compiled into a small EVM program, which `eth_call` runs like a contract
-creation. The node needs no extension, and nothing has to be deployed.
+Contract calls are compiled into a small EVM program, and `eth_call` runs it as if it were a
+constructor. So the node needs no extension, and nothing has to be deployed.
 
-Event queries are combined too: `RecentBlocks` fetches the newest events of all followed kinds in
-one request. It also caches the block headers that readers use to detect a reorganisation.
+Event queries are combined too. Readers register the events they need, and `RecentBlocks` fetches
+them in one request. It also caches the block headers that readers use to detect a reorganisation.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ from rackstream.errors import RackstreamError, UndecodableAnswer
 from rackstream.types import Address
 
 MAX_CALLS: Final = 32
-"""The maximum calls in one request. Nodes limit the combined result to 24,576 bytes (the size limit
-of contract code), which leaves 768 bytes for each call."""
+"""The most calls in one request. The program returns its results as if they were contract code, so
+nodes limit them to 24,576 bytes in total. That leaves 768 bytes for each call."""
 
 _PARALLEL: Final = 8
 _MAX_HEADERS: Final = 10_000
 
 _TURNS: Final = 12
-"""A batch stays open for this many iterations of the event loop. Each nested task needs one
-iteration to reach its call, and two to return a result."""
+"""A batch waits for more calls during this many iterations of the event loop. Nested tasks need
+several: each level of nesting takes one iteration to start, and two to return its result."""
 
 # The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
 # with the length of what it returned, and that. The stack holds the result's length so far.
@@ -64,7 +64,7 @@ class _Call:
 class RecentBlocks:
     """Caches recent block headers and events up to `head`, so that many readers share requests.
 
-    `read` fetches a block range's events. It may stop early, and says how many blocks it read.
+    The callback `read` fetches a range's events. It may stop early, and returns how far it got.
     """
 
     def __init__(self, head: Block, read: _Read) -> None:
@@ -79,15 +79,14 @@ class RecentBlocks:
         self._turn = asyncio.Lock()
 
     def keep(self, block: Block) -> None:
-        """Cache a header only if it is the head or is too deep to be replaced by a
-        reorganisation."""
+        """Cache a header only if it is the newest, or too old for a reorganisation to replace."""
         if len(self.headers) >= _MAX_HEADERS:
             self.headers.clear()
         if block == self.head or block.number <= self.head.number - SETTLED.min_blocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Add these events to the shared request. If the request is full, empty it first."""
+        """Include these events in later fetches. If too many are included, drop all the others."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES
@@ -96,8 +95,9 @@ class RecentBlocks:
     async def logs(
         self, wanted: LogFilter, blocks: range, kept_blocks: int, lag_blocks: int
     ) -> list[Log] | None:
-        """Return the matching events in `blocks`, or None if they are not cached. Each new head
-        refetches the last `lag_blocks`, because a lagging node may have omitted their events."""
+        """Return the matching events in `blocks`, or None if they are not cached. After each new
+        block, the last `lag_blocks` blocks are fetched again: a lagging node may have omitted
+        events."""
         names = wanted.topics[0] if wanted.topics else None
         kinds = set(product(wanted.addresses, [names] if isinstance(names, bytes) else names or ()))
         kept = range(max(self.head.number + 1 - kept_blocks, 0), self.head.number + 1)
@@ -130,9 +130,8 @@ def _includes(outer: range, inner: range) -> bool:
 class BatchingClient(ChainClient):
     """A `ChainClient` that combines concurrent contract calls into one request.
 
-    Each caller gets its own result or ContractReverted. If the request fails, all get its error.
-
-    Recent headers and events are cached too (`RecentBlocks`), up to the newest block seen.
+    A call that reverts raises ContractReverted for its own caller only. If the whole request fails,
+    every caller gets the error. Recent headers and events are also cached (`RecentBlocks`).
     """
 
     def __init__(self, *urls: str, **options: Any) -> None:

@@ -15,13 +15,14 @@ _IS_VALID_SIGNATURE: Final = bytes.fromhex("1626ba7e")
 
 
 _MAX_GAS: Final = 1_000_000
-"""A gas limit above what wallets use. Without it, a stranger's contract could stall the node."""
+"""The gas limit of a signature check. It is more than wallets need. Without a limit, a hostile
+contract could stall the node."""
 
 _MAX_ASKED: Final = 8
 """The maximum number of concurrent signature checks."""
 
 _DELEGATION: Final = bytes.fromhex("ef0100")
-"""The code of an account with a delegation (EIP-7702) is this prefix and the delegate's address."""
+"""An EIP-7702 account's bytecode consists of this prefix, followed by its delegate's address."""
 
 
 async def delegate_of(client: ChainClient, account: Address) -> Address | None:
@@ -37,8 +38,8 @@ async def with_delegation(
 ) -> ContractReverted:
     """Add an explanation to `refusal` if the signer has a delegation (EIP-7702).
 
-    A delegation gives the account code. USDC, IdentityRegistry and HolderDesk then let that code
-    check signatures (ERC-1271), and it can reject even those of the account's own key.
+    Such an account looks like a contract. So USDC, IdentityRegistry and HolderDesk ask its delegate
+    to check signatures (ERC-1271). The delegate may reject even a signature by the account's key.
     """
     is_signature = refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
     is_signature |= "invalid signature" in refusal.message

@@ -19,10 +19,10 @@
 - `codeHash`: keccak256 of the deployed code, including its immutables.
 - `isTestMoney`: true if the stablecoin is TestUsd, which the deployment created and which has no
   value. Only people read this field; programs look for `TestUsd` in `contracts`.
-- `previews`: contracts that earlier versions deployed on local chains before their release, without
-  constructor arguments. They stay in use. No new ones are added.
-- `switchOvers`: the epoch in which each version of the reporters' rules starts, except version 1.
-  By default, the release's schedule applies (`api/rackstream/domain/telemetry/rules.py`).
+- `previews`: unreleased contracts that earlier versions of Rackstream deployed on local chains.
+  Their entries lack constructor arguments. They stay in use, but no new ones are added.
+- `switchOvers`: maps each version of the reporters' rules, from 2 on, to its first epoch. If the
+  field is missing, a built-in schedule applies (`api/rackstream/domain/telemetry/rules.py`).
 - `pending`: exists during a deployment. All contracts that `deployer` created with a nonce below
   `nonce` are recorded. If a deployment was interrupted, the next run searches from `fromBlock` for
   a contract that was created but not recorded.
@@ -52,13 +52,13 @@ SHARE: Final = "ClusterShare"
 OFFERING: Final = "Offering"
 
 FINANCING: Final = frozenset({"Vehicle", "Facility", "Covenants", "Auction", "HolderGovernor"})
-"""The contracts of an offered cluster. They are found through the registry, not the record."""
+"""The contracts of an offered cluster. Their addresses are read from the chain, not the record."""
 
 PER_CLUSTER: Final = FINANCING | {SHARE}
 """Contracts that are deployed once per cluster, not once per platform."""
 
 MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
-"""Contracts of release 0.3.0 that no other contract needs, and that any account can add."""
+"""Optional contracts of release 0.3.0: no other contract needs them, and anybody can add them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,8 @@ class Deployment:
 
     @property
     def origin(self) -> ContractRecord | None:
-        """The MetricsOracle's record. A node that has its creation event still has old events."""
+        """The MetricsOracle's record. To test whether a node still has old events, fetch this
+        contract's creation event."""
         return self.contracts.get("MetricsOracle")
 
     @property

@@ -1,4 +1,4 @@
-"""`rackstream platform deploy`. In a checkout with edited contracts, it compiles them first."""
+"""`rackstream platform deploy`. In a source checkout, edited contracts are compiled first."""
 
 from __future__ import annotations
 
@@ -97,9 +97,10 @@ async def deploy(
 ) -> None:
     """Deploy the contracts, or continue and verify a recorded deployment.
 
-    A new deployment uses the newest finished contract release; a local chain gets the newest
-    contracts. Contracts in the deployment record are verified against the chain and their release,
-    and are never deployed again. You can omit the option for a role that already has a holder.
+    A new deployment uses the newest finished contract release. On a local chain, it also uses
+    unreleased contracts. A contract that is already in the deployment record is never deployed
+    again, but verified against the chain and its release. If a role is already filled, you can omit
+    its option.
     """
     from rackstream.chain.platform import Platform
     from rackstream.chain.record import verification
@@ -140,7 +141,7 @@ async def deploy(
 async def _open_record(run: Run, discard: bool) -> None:
     """Recover the contracts of an interrupted run, then verify the deployment record.
 
-    `discard` starts a new record, but only if the old one belongs to an earlier local chain.
+    With `discard`, start a new record. This is refused unless the old one is of a past local chain.
     """
     from rackstream.chain import deployments
     from rackstream.chain.record import recording, verification

@@ -10,8 +10,8 @@ from rackstream.library.results import Printout, with_integers
 
 
 class Shown:
-    """A mixin for results that print as tables. It suppresses the console's echo of a new result,
-    because the verb has already printed it."""
+    """A mixin for results that print as tables. A console command prints its result itself, so this
+    stops IPython from printing the same result again in that cell."""
 
     def keep(self, printout: Printout) -> None:
         self._printout, self._cell = printout, _cell()

@@ -63,8 +63,8 @@ _EXPOSED_HEADERS: Final = (
 def create_app(
     gateway: Gateway, unpaid_per_second: int, cors_origins: Sequence[str] = ()
 ) -> FastAPI:
-    """Create the web application. Each client IP may have `unpaid_per_second` rejected requests per
-    second; 0 means no limit. Web pages of `cors_origins` can use the gateway."""
+    """Create the web application. `unpaid_per_second` limits each client IP's unpaid requests; 0
+    means no limit. Browsers may call the gateway from pages at `cors_origins`."""
     app = make_app(
         title="Rackstream gateway",
         summary="Pay-per-request inference in stablecoin.",

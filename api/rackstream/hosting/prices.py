@@ -1,4 +1,4 @@
-"""Brings the gateway's fleet file in line with the `[[sell]]` sections."""
+"""Updates the gateway's fleet file to match the `[[sell]]` sections of rackstream.toml."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _RENEW_SECONDS: Final = 180 * SECONDS_A_DAY
 
 
 def find_servers(config: Config) -> list[tuple[Sale, ModelServer]]:
-    """Pair each sale with its server, listing only the models that the sale names.
+    """Query each `[[sell]]` section's model server, and keep the models that the section names.
 
     Raises NotFound if a server lacks one of these models, and the errors of `discover`.
     """
@@ -53,7 +53,7 @@ def describe(sale: Sale) -> Iterator[str]:
 async def write_fleet(
     run: Run, config: Config, cluster_id: int, servers: list[tuple[Sale, ModelServer]]
 ) -> None:
-    """Sign the prices that are new, changed or half a year old, and write the fleet file."""
+    """Write the fleet file. Sign a price if it is new, has changed, or was signed 6 months ago."""
     now = await run.platform.now()
     known = {signed.quote.model: signed for signed in fleet_file.read_quotes(config.fleet)}
     quotes: dict[str, SignedQuote] = {}

@@ -48,8 +48,8 @@ ClusterName = int | str
 class PlatformClient:
     """A connection to one platform, made by `rackstream.connect`. It is not thread-safe.
 
-    An `owner` is an address, an alias or an account; the default is the connection's account.
-    `options` are the flags of the matching command, such as `again=True` for `--again`.
+    The parameter `owner` takes an address, an alias or an account, and defaults to the connection's
+    account. Extra keywords are the flags of the matching command: `again=True` means `--again`.
     """
 
     def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:
@@ -111,8 +111,8 @@ class PlatformClient:
     def outlook(self, cluster_id: ClusterName, **own: object) -> results.Outlook:
         """The expected return on $1,000 if GPU rents stay flat or fall.
 
-        To override an assumption, pass `price`, `rent` or `resale` in dollars, or `utilisation`
-        (hours sold) or `rent_change` in per cent.
+        Keywords override the assumptions. `price`, `rent` and `resale` are in dollars.
+        `utilisation` (the part of all hours that is sold) and `rent_change` are in per cent.
         """
         return results.Outlook.read(self._read(show_outlook, cluster_id, **own))
 
@@ -155,7 +155,7 @@ class PlatformClient:
         return Rows(HolderProposal, self._read(votes.list_proposals, cluster_id).rows("proposals"))
 
     def auction(self, cluster_id: ClusterName) -> results.Auction:
-        """A cluster's auction: its bids, its end, and who gets the price."""
+        """A cluster's auction: the bids, the end time, and how the price is divided."""
         return results.Auction.read(self._read(auctions.view, cluster_id))
 
     # -- an account --------------------------------------------------------------------------------
@@ -163,9 +163,9 @@ class PlatformClient:
     def portfolio(
         self, owner: object = None, currency: str | None = None, rates: str | Path | None = None
     ) -> results.Portfolio:
-        """An account's notices and holdings: cost, worth, income and gain.
+        """An account's notices, and the cost, value, income and gain of its holdings.
 
-        `currency`, such as "EUR", needs `rates`: a file of daily rates.
+        To convert to a `currency` such as "EUR", also pass `rates`, a file of daily exchange rates.
         """
         found = self._read_account(portfolios.view, owner, currency=currency, rates=rates)
         return results.Portfolio.read(found)
@@ -202,7 +202,7 @@ class PlatformClient:
         dollars: Amount | None = None,
         **options: object,
     ) -> Order:
-        """Buy a number of shares, or spend `dollars`. With `price`, post an offer instead."""
+        """Buy shares, by number or by amount in `dollars`. With `price`, post an offer instead."""
         return self._order(trades.buy, cluster_id, shares=shares, dollars=dollars, **options)
 
     def sell(
@@ -221,7 +221,7 @@ class PlatformClient:
         return self._order(offerings.subscribe, cluster_id, shares=shares, **options)
 
     def lend(self, cluster_id: ClusterName, dollars: Amount, **options: object) -> Order:
-        """Lend dollars to a cluster. `loan` is the rank, if it has several loans."""
+        """Lend dollars to a cluster. If it has several loans, pass the loan's rank as `loan`."""
         return self._order(loans.fund, cluster_id, amount=dollars, **options)
 
     def claim(self, owner: object = None) -> Order:
@@ -245,7 +245,7 @@ class PlatformClient:
         return self._runner.order(leases.rent, **values)
 
     def delegate(self, cluster_id: ClusterName, to: object = None) -> Order:
-        """Activate your shares' votes, or let `to` vote with them."""
+        """Activate your shares' voting power for yourself, or delegate it to the account `to`."""
         return self._order(votes.delegate, cluster_id, to=to)
 
     def propose(self, cluster_id: ClusterName, **options: object) -> Order:

@@ -1,18 +1,18 @@
-"""Recorded traces of GPU utilisation. `gpu_rows` reads their tables; rows may be in any order.
+"""Converts a recorded trace of GPU utilisation to telemetry. `gpu_rows.py` parses the file.
 
-A trace is converted to telemetry in these steps:
+Rows may be in any order. Each container in the trace counts as one GPU. The steps are:
 
 1. Validate the rows. Rows without a value and duplicate rows are skipped and counted. The trace is
    rejected if a field is invalid or out of range, or if two rows of the same container and time
    differ. The error names the row and the rule.
 2. Determine the service window: a container is in service from its first to its last sample.
    Containers with a single sample are excluded and listed.
-3. Determine the sampling interval: the most common gap. A container gets its own interval if it has
-   at least MIN_OWN_GAPS gaps and more than half of them agree. Otherwise it gets the file's
-   interval. Only intervals of 1 to 300 s can be registered. A shorter one is raised to 1 s, and a
-   longer one is divided by repeating each sample.
-4. Model the energy, which such traces do not contain: linear between idle and peak power, for the
-   time that a sample covers (see `rackstream.domain.telemetry.figures`), as a cumulative counter.
+3. Determine the sampling interval: the most common gap between samples. A container gets its own
+   interval if it has at least MIN_OWN_GAPS gaps and more than half of them agree. Otherwise it gets
+   the whole file's interval. Only 1 to 300 s can be registered. A shorter interval is raised to
+   1 s. For a longer one, each sample is repeated to fill the gap.
+4. Estimate the energy, which traces lack. Power rises linearly with use, from idle to peak. A
+   counter sums it over the time that each sample covers (`rackstream.domain.telemetry.figures`).
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ MAX_IDENTITY_CHARS = 256
 MIN_OWN_GAPS = 10
 
 MAX_INTERVAL_MS = 86_400_000
-"""The longest accepted sampling interval, one day. Longer ones say nothing about single hours."""
+"""The longest accepted sampling interval, one day. Rarer samples say nothing about single hours."""
 
 SHORT_INTERVAL_MS = 100
-"""A shorter sampling interval suggests that several GPUs share one name in the trace."""
+"""A sampling interval below this suggests that several GPUs share one name in the trace."""
 
 LONG_INTERVAL_MS = 900_000
 """An interval this long probably means a wrong unit of time."""
@@ -100,7 +100,7 @@ class Trace:
         repeated_rows: The number of identical rows that were dropped.
         rows_without_value: The number of rows skipped for a missing value.
         left_out: Containers that were excluded because they have a single sample.
-        interval_ms: The most common gap of the whole file.
+        interval_ms: The most common time between two samples of a GPU, over the whole file.
         doubts: Warnings about other skipped rows, and about units that may have been misread.
     """
 
@@ -293,10 +293,11 @@ def _put_in_order(identity: str, rows: _Rows) -> int:
 
 
 def _common_gap(times: Iterable[array[int]]) -> tuple[int, int, int]:
-    """Return the most common gap in ms, the number of similar gaps, and the number of all gaps.
+    """Find the most common time between two samples. Return it in ms, how often it occurs, and the
+    total number of gaps.
 
-    Gaps are grouped by the nearest second, to tolerate jitter. The most common gap is the median of
-    the largest group. In a tie, the group with the shorter gaps wins.
+    To tolerate jitter, gaps are grouped by the nearest second. The result is the median of the
+    largest group. In a tie, the group with the shorter gaps wins.
     """
     gaps: Counter[int] = Counter()
     for at_ms in times:

@@ -1,7 +1,7 @@
 """The readiness checks behind a service's `/readyz`, its alerts and `rackstream status`.
 
-Probes are frequent and node providers bill each request, so a healthy service answers them without
-calling a node.
+While a service is healthy, these checks do not call the chain's node. They run often, and node
+providers charge for each request.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from rackstream.chain.providers import MAX_HEAD_AGE_SECONDS
 from rackstream.errors import RackstreamError
 
 MIN_FREE_BYTES: Final = 100 * 10**6
-"""The free disk space that a service needs. PostgreSQL's log files have 16 MB each."""
+"""The free disk space that a service needs: room for a few of PostgreSQL's 16 MB log files."""
 
 _NODE_SECONDS: Final = 3.0
 

@@ -1,10 +1,11 @@
 """Forwards wallets' requests to the platform's paymaster (ERC-7677), whose URL is a secret.
 
-1. A page that plans calls for an admitted wallet gets a ticket for them.
+1. When a page plans calls for an admitted wallet, the server issues a ticket for these calls.
 2. The wallet's user operation must have the ticket's sender and exactly the ticket's calls.
 3. The operation's highest possible cost is charged to the budgets before the wallet gets an answer.
 
-Step 2 cannot limit the cost, since an account may run any code for its calldata. Only step 3 does.
+Only step 3 limits the cost. Step 2 cannot, because a smart account may ignore the calls that it is
+given and run any other code.
 """
 
 from __future__ import annotations
@@ -50,17 +51,16 @@ _FIELDS: Final = (
     "factory", "factoryData", "eip7702Auth", "paymaster", "paymasterData", "paymasterAndData",
     "signature",
 )  # fmt: skip
-"""The fields forwarded to the paymaster. Others are dropped: they might override a gas limit."""
+"""Only these fields are forwarded to the paymaster, because others might override a gas limit."""
 
 _CALLS: Final = "(address,uint256,bytes)[]"
 
 
 class Paymaster:
-    """Proxies wallets' requests for sponsored gas to the platform's paymaster, within daily
-    budgets.
+    """Forwards wallets' requests for sponsored gas to the paymaster, within daily budgets.
 
-    It replaces the wallet's ERC-7677 `context` with the platform's. The chain index must have
-    created the database's tables.
+    The wallet's ERC-7677 `context` is replaced by the platform's. The budgets are kept in the chain
+    index's database, so the index must have created its tables first.
     """
 
     def __init__(
@@ -165,7 +165,8 @@ def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
 
 
 def _max_cost(operation: Mapping[str, Any], result: Mapping[str, Any], entry_point: str) -> int:
-    """Compute the ERC-4337 prefund in wei, using the paymaster's gas limits where higher."""
+    """Compute an operation's highest cost in wei (its ERC-4337 prefund). If the paymaster's
+    response raises a gas limit, use the higher limit."""
 
     def highest(name: str) -> int:
         values = (part[name] for part in (operation, result) if part.get(name) is not None)

@@ -31,7 +31,7 @@ class TransactionState(StrEnum):
 
 
 class Outcome(StrEnum):
-    """The outcome of an agreed report: it is on chain, or another report superseded it."""
+    """What happened to a report that the reporters agreed on: it was posted, or was superseded."""
 
     ON_CHAIN = "on_chain"
     SUPERSEDED = "superseded"
@@ -100,13 +100,12 @@ class TransactionStore:
         return await self._all(_PENDING)
 
     async def since(self, at_ms: int) -> list[StoredTransaction]:
-        """The transactions that were signed at this Unix millisecond or later, oldest first."""
+        """The transactions signed at or after `at_ms` (Unix milliseconds), oldest first."""
         return await self._all(_SINCE, at_ms=at_ms)
 
     async def gas_used_since(self, at_ms: int) -> list[GasUse]:
         """Sum the gas of the mined transactions signed since `at_ms`, by category. A category is
-        the part of `purpose` before the first `/`. Each sum has its newest transaction as an
-        example."""
+        the part of `purpose` before the first `/`. Each result includes its newest transaction."""
         is_counted = and_(
             transactions.c.created_at_ms >= at_ms, transactions.c.gas_used.is_not(None)
         )

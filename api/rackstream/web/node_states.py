@@ -1,4 +1,4 @@
-"""Asks a reporter which of a cluster's nodes send samples. The chain does not know that."""
+"""Asks a reporter which of a cluster's GPU machines send samples. This is not recorded on chain."""
 
 from __future__ import annotations
 

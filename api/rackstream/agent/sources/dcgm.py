@@ -1,9 +1,9 @@
 """Reads these default metrics of NVIDIA's dcgm-exporter:
 
-- DCGM_FI_DEV_GPU_UTIL (utilisation in percent); if a GPU has none, DCGM_FI_PROF_GR_ENGINE_ACTIVE
-  (0 to 1).
-- DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION (mJ since the driver was loaded); if missing or 0,
-  DCGM_FI_DEV_POWER_USAGE (W), which is integrated.
+- DCGM_FI_DEV_GPU_UTIL: utilisation in percent. If it is missing, DCGM_FI_PROF_GR_ENGINE_ACTIVE
+  (0 to 1) is used instead.
+- DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION: millijoules since the driver was loaded. If it is missing or
+  0, the energy is computed from DCGM_FI_DEV_POWER_USAGE (W).
 - DCGM_FI_DEV_XID_ERRORS: the code of the last error, not a count. The exporter shows it until it is
   restarted, so restart the exporter after repairing a GPU.
 
@@ -15,7 +15,7 @@ but the exporter can show 0 for it. So MIG mode uses only DCGM_FI_PROF_GR_ENGINE
 over the instances and weighted by their compute slices.
 
 The exporter repeats a line for each pod or job that uses a GPU. With --kubernetes-virtual-gpus, a
-pod's DCGM_FI_DEV_GPU_UTIL covers only that pod. The line without a pod has the GPU's total.
+pod's DCGM_FI_DEV_GPU_UTIL covers only that pod. So the line that names no pod is used instead.
 
 An invalid or impossible value is reported and ignored. The remaining values are still used.
 """
@@ -53,7 +53,7 @@ _VITALS = (
     ("DCGM_FI_DEV_GET_GPU_RECOVERY_ACTION", "DCGM_FI_DEV_GPU_RECOVERY_ACTION"),
     ("DCGM_FI_DEV_CLOCKS_EVENT_REASONS", "DCGM_FI_DEV_CLOCK_THROTTLE_REASONS"),
 )
-"""The fields of `Vitals`, in order, each with its names in different versions of DCGM."""
+"""The metric for each field of `Vitals`, in order. Some have two names, as DCGM renamed them."""
 _FIRST_BLANK = 0x7FFFFFF0
 """DCGM uses numbers from this one up to mean "no value"."""
 _UNITS = {

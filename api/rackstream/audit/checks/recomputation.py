@@ -1,6 +1,6 @@
-"""Recomputes a cluster's hour from the agents' signed samples, without trusting their source.
+"""Recomputes a cluster's hour from the agents' signed samples, wherever the samples came from.
 
-The computation is pure, so it can run in other processes. For rules with shards, see `shards`.
+The code does no I/O, so it can run in worker processes. Hours split into shards use `shards.py`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class RecomputedHour:
 
     Attributes:
         faults: Each invalid batch, with the reason. Invalid batches are left out.
-        chips: In an attested cluster, the per-device identifiers (PDIs) of the chips that count.
+        chips: In an attested cluster, the ids (PDIs) of the GPU chips included in the figures.
         sampled: Set if the figures cover only some of the shards.
     """
 
@@ -121,8 +121,8 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
 
 
 def _check(hour: ClusterHour, gpus: GpuSet, batch: SampleBatch) -> None:
-    """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. Samples
-    before the epoch are exempt, because the GPU may have had a different agent then."""
+    """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. The
+    second check covers only the epoch's own samples: a GPU may have had another agent before."""
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
     start_ms, end_ms = epoch_window_ms(hour.epoch)

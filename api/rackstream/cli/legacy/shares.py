@@ -50,7 +50,7 @@ async def why_not(run: Run, **options: Any) -> None:
 @click.option("--apply", is_flag=True, help="Put scheduled limits in force after their notice.")
 @click.option("--withdraw", is_flag=True, help="Withdraw scheduled limits.")
 async def limits(run: Run, cluster_id: int, apply: bool, withdraw: bool, **options: Any) -> None:
-    """Limit who can hold how much of a share. Without an option: show all limits."""
+    """Limit who can hold a cluster's shares, and how many. Without an option: show all limits."""
     from rackstream.features.shares import plans
 
     if (change := shares.limit_change(**options)) != plans.LimitChange():

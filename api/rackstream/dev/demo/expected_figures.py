@@ -1,14 +1,14 @@
-"""Computes from the trace alone the figures that reporters must report.
+"""Computes the figures that reporters must report, using only the trace.
 
-This is an independent implementation of the rules in `rackstream.domain.telemetry.figures`, so that
-the demo detects errors there. It uses no samples, batches, agents or reporters:
+It implements the rules of `rackstream.domain.telemetry.figures` a second time, so that the demo can
+detect bugs in that module. No agent or reporter is involved. The rules are:
 
 - A container is in service from its first to its last sample.
-- An epoch sees its own samples and those of the 300 seconds before it.
+- An epoch's figures use its own samples and those of the 300 seconds before it.
 - A sample is valid until the next one if that follows within 1.5 sampling intervals, otherwise for
-  one interval. The last sample that an epoch sees is valid for one interval.
-- Energy is modelled as linear between idle and peak power, as a counter in whole millijoules. Each
-  sample in an epoch adds the counter's increase since the previous sample that the epoch sees.
+  one interval. The last sample used for an epoch is valid for one interval.
+- Power rises linearly with use, from idle to peak. A counter sums the energy in whole millijoules.
+  An epoch's energy is the counter's increase at each of its samples, since the last sample used.
 """
 
 from __future__ import annotations

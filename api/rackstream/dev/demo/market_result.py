@@ -19,8 +19,8 @@ class MarketResult:
 
     Attributes:
         rent_usd6: The rent per GPU-hour.
-        gaps: The GPU-seconds that the trace lacks, for each lease and hour.
-        stated_gpu_seconds: The missing GPU-seconds according to the settled statements.
+        gaps: The downtime in GPU-seconds according to the trace, for each lease and hour.
+        stated_gpu_seconds: The total downtime according to the reporters' settled statements.
         held_usd6: Stablecoin balance of the Leases contract.
         traded_usd6: The total price of the traded shares.
     """
@@ -40,7 +40,7 @@ class MarketResult:
 
     def equations(self, income_usd6: int, seller_usd6: int) -> list[Equation]:
         """Build the equations that check the market's accounts. `income_usd6` is the waterfall's
-        income from leases. `seller_usd6` is the share seller's balance less income and refunds."""
+        income from leases. `seller_usd6` is the money that the seller got for the traded shares."""
         refunds = sum(gap * self.rent_usd6 // EPOCH_SECONDS for gap in self.gaps)
         return [
             equal(

@@ -3,17 +3,17 @@
 For each epoch of the trace:
 
 1. Customers send the requests of that hour to the gateway and pay for each. The gateway collects
-   and settles the payments. This happens during step 3 of the hour before, as it would in reality.
-2. Half past the hour, planned trades and claims of the holders take place.
+   and settles the payments. As in reality, this overlaps with the previous hour's report (step 3).
+2. At half past the hour, holders carry out their planned trades and claims.
 3. The chain's clock moves past the end of the epoch. Agents send their samples, the reporters agree
    on the figures, and one of them posts the report. If that takes long, the clock moves on, so that
    the next reporter can propose instead of a dead one.
-4. Customers pay their leases for the measured billable GPU time. With a market, their prepaid
-   leases are settled instead.
+4. Customers pay their leases for the measured billable GPU time. If the demo includes the market
+   contracts, the leases are prepaid, and are settled instead.
 5. The income is distributed, and the holders' part starts streaming.
-6. The acceptance test is evaluated, until the GPUs pass it. Then escrow and lenders pay the
-   supplier. From then on, the lenders' part of the income is booked.
-7. With a market, a holder borrows against shares, or the shares' income repays that loan.
+6. The GPUs take the acceptance test. Once they pass, the escrow and the lenders pay the supplier.
+   In later hours, this step credits the lenders with their part of the income.
+7. With the market contracts, a holder borrows against shares. Later, their income repays the loan.
 8. A snapshot is taken.
 
 The chain's node can die at any time and restart from its newest checkpoint. Reports and x402
@@ -61,7 +61,8 @@ checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
 """The empty blocks mined after each report, so that the gateway's collections become final."""
 _REQUESTS_A_CHECKPOINT = 100
-"""Requests sent between two checkpoints. Ten of them use x402, with up to two transactions each."""
+"""The number of requests between two checkpoints. It bounds the blocks mined in between: ten of
+these requests use x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04
@@ -79,14 +80,14 @@ class Snapshot:
     """The state on chain at one moment.
 
     Attributes:
-        at: Unix second.
-        epoch: The epoch that just became final; None after the trace.
+        at: The time, in Unix seconds.
+        epoch: The epoch that just became final; None once the trace has ended.
         reading: The oracle's totals.
         leased_usd6: Total lease payments.
         loan_due_usd6: Total interest and principal that have fallen due.
-        rate_usd6_per_hour: Current stream to all holders, rounded down.
-        earned_usd6: Total earnings of each holder with its loan wallet, in the order of
-            `dev_accounts.HOLDERS`.
+        rate_usd6_per_hour: The rate at which all holders together now earn, rounded down.
+        earned_usd6: Each holder's total earnings, including those of shares pledged for a loan. The
+            order is that of `dev_accounts.HOLDERS`.
     """
 
     at: int
@@ -227,8 +228,8 @@ class DemoScenario:
             await self._kept(self._until_settled)
 
     async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
-        """Call `reach`, then save a checkpoint. Repeat both if the node restarted meanwhile,
-        because a restart can undo the effects of `reach`."""
+        """Run the callback `reach`, then save a checkpoint. If the node restarted meanwhile, the
+        callback's effects may be lost, so repeat both steps."""
         while True:
             generation = self.chain.node.generation
             await reach()
@@ -358,9 +359,9 @@ class DemoScenario:
     async def _until_final(self, epoch: int, selling: asyncio.Task[None]) -> None:
         """Move the clock past the end of `epoch` and wait until its figures are final.
 
-        While waiting, advance the clock so that another reporter can replace a silent proposer. Do
-        so only after the task `selling` ends, or its payments would expire. Stop the clock for a
-        while just before the agents' deadline, so that a slow machine does not lose samples.
+        A proposer may be dead, so the clock keeps advancing, to give the next reporter its turn. It
+        starts to advance only after the task `selling` has ended, or that task's payments would
+        expire. It pauses just before the agents' deadline, so that a slow machine loses no samples.
         """
         patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
         started = time.monotonic()

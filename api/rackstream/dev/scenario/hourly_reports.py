@@ -1,8 +1,8 @@
 """Signs a cluster's hourly reports and packs a day of them into one transaction.
 
-The oracle needs every hour in order, so simulating years takes tens of thousands of reports. A
-transaction's overhead takes longer than processing one report. So one transaction deploys an empty
-contract, whose constructor passes a whole day's reports to the oracle.
+The oracle needs every hour in order, so simulating years takes tens of thousands of reports. With
+one transaction per report, most of the time would go to overhead. So each transaction deploys a
+throwaway contract, whose constructor posts a whole day's reports to the oracle.
 """
 
 from __future__ import annotations

@@ -54,8 +54,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Whether to report the effect of payment reserves, which matter only if rent is paid in
-    advance. False after a sale, cash sweep, outage or vote, which the projection ignores."""
+    """Whether to show what a reserve for payments would have changed. That matters only if rent is
+    paid in advance. The comparison cannot model a sale, a cash sweep, an outage or a vote."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

@@ -1,1 +1,1 @@
-"""Proofs that a GPU exists: reports that its chip signs with a key that NVIDIA certified."""
+"""Proofs that a GPU exists. Its chip signs a report, using a key that NVIDIA has certified."""

@@ -1,7 +1,7 @@
 """Signed deposits to InferencePayments.
 
-A deposit is an EIP-3009 authorisation whose nonce commits to the payer to be credited. Anyone may
-submit it, and nobody can redirect it to another payer.
+A deposit is an EIP-3009 authorisation. Its nonce is a hash that includes the payer to be credited.
+So anybody may submit the deposit, but nobody can redirect it to another payer.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _OFFSET: Final = 3 * 32
 
 
 def bound_nonce(purpose: bytes, payer: Address, reference: bytes) -> Digest:
-    """keccak256(abi.encode(purpose, payer, reference)): binds a transfer to a payer's balance."""
+    """Derive a nonce that names the payer: keccak256(abi.encode(purpose, payer, reference))."""
     return keccak256(
         word(_OFFSET)
         + address_word(payer)

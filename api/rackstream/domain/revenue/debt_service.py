@@ -1,8 +1,9 @@
-"""The covenants of a loan to a cluster: how late it is, and how well income and hardware cover it.
+"""Measures a loan to a cluster: how late it is, and how well income and hardware cover it.
 
-A loan's table gives the principal that may be outstanding after each period of 30 days, in 1/10,000
-of what was lent. Values in between are interpolated linearly. The table starts when lending ends.
-The contracts compute what is due in the same way (`contracts/finance/ILendingVault.sol`).
+Each loan has a repayment table, with one entry per 30 days from the end of lending. An entry is the
+most principal that may still be outstanding, in basis points of the amount lent. Between entries,
+the limit is interpolated linearly. The contracts do the same
+(`contracts/finance/ILendingVault.sol`).
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ PERIOD_SECONDS: Final = 30 * 86_400
 YEAR_SECONDS: Final = 365 * 86_400
 
 INTEREST_SCALE: Final = BPS * YEAR_SECONDS
-"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so a second's interest is an integer."""
+"""Interest in 10⁻⁶ dollars is multiplied by this, so that one second's interest is an integer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,7 @@ class Instalment:
 
 @dataclass(frozen=True, slots=True)
 class DebtService:
-    """A loan's repayment schedule. The repayment `table` starts at the Unix second `starts_at`."""
+    """A loan's repayment schedule. `starts_at` is the Unix time at which its `table` begins."""
 
     lent_usd6: int
     rate_bps: int
@@ -41,7 +42,7 @@ class DebtService:
     table: tuple[int, ...]
 
     def scheduled_down(self, second: int) -> int:
-        """Return the most principal that may be outstanding at `second`, rounded down."""
+        """Return the most principal that may be outstanding at this Unix time, rounded down."""
         return self.lent_usd6 * self._scaled_principal(second) // (BPS * PERIOD_SECONDS)
 
     def instalments(self) -> tuple[Instalment, ...]:
@@ -53,7 +54,7 @@ class DebtService:
         )
 
     def largest(self) -> Instalment:
-        """The largest instalment, or the first of equal ones. The table must not be empty."""
+        """The largest instalment; in a tie, the earliest. The table must not be empty."""
         return max(self.instalments(), key=lambda due: due.amount_usd6)
 
     def burden_up(self, now: int) -> int:
@@ -84,7 +85,7 @@ class DebtService:
         return debt_usd6 <= allowed + interest_up(allowed, self.rate_bps, late)
 
     def due_up(self, start: int, end: int) -> int:
-        """The interest and principal due between two Unix seconds if the loan follows its table."""
+        """The interest and principal due between two Unix times, if the loan is on schedule."""
         principal = self.scheduled_down(start) - self.scheduled_down(end)
         # The area below the table, in principal × seconds. Its lines bend at the periods' ends.
         bends = (self.starts_at + n * PERIOD_SECONDS for n in range(len(self.table) + 1))
@@ -97,7 +98,7 @@ class DebtService:
         return principal - (-self.lent_usd6 * self.rate_bps * doubled // scale)
 
     def _scaled_principal(self, second: int) -> int:
-        """Return the scheduled principal, in 1 / (10,000 × PERIOD_SECONDS) of the amount lent."""
+        """Return the fraction of the loan scheduled to be outstanding, × BPS × PERIOD_SECONDS."""
         period, into = divmod(max(second - self.starts_at, 0), PERIOD_SECONDS)
         if period >= len(self.table):
             return 0
@@ -124,7 +125,7 @@ def loan_to_value_up(debt_usd6: int, value_usd6: int) -> int | None:
 def hardware_value_down(
     price_usd6: int, *, accepted: int, planned: int, age_seconds: int, life_seconds: int
 ) -> int:
-    """The book value of the accepted GPUs: their cost, depreciated linearly since going live."""
+    """The accepted GPUs' book value: their cost, less linear depreciation since they went live."""
     if not planned or not life_seconds:
         return 0
     remaining = max(life_seconds - max(age_seconds, 0), 0)

@@ -1,7 +1,7 @@
-"""Defaults for the cluster's file, by GPU model.
+"""Default values for a cluster's definition file, by GPU model.
 
-`max_watts` is the maker's board power. The other figures are rough starting points, which the
-issuer replaces with its own.
+`max_watts` is the manufacturer's rated power. The other figures are rough estimates, which an
+issuer should replace with real ones.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from typing import Final
 
 @dataclass(frozen=True)
 class GpuModel:
-    """A GPU model's defaults. `dollars` is the price of one GPU with its part of the server, and
-    `rent_cents` the price of a GPU-hour."""
+    """A GPU model's defaults. `dollars` is the purchase price of one GPU, including its share of
+    the server. `rent_cents` is the rent for one GPU-hour."""
 
     name: str
     max_watts: int
@@ -40,7 +40,7 @@ _MODELS: Final = {
     "3090": GpuModel("RTX-3090", 350, 25, 1_200, 20),
     "MI300X": GpuModel("MI300X", 750, 130, 25_000, 200),
 }
-"""GPU models by the words that identify them. The first match wins."""
+"""Maps a keyword in a GPU's name to its model. The first keyword that matches wins."""
 
 KNOWN_NAMES: Final = tuple(model.name for model in _MODELS.values())
 

@@ -13,12 +13,12 @@ from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""The calendar's reminders, as times before a deadline. The two-day reminder falls within the three
-days that holders have to delegate votes."""
+"""How long before a deadline the calendar reminds its user. Holders have only three days to
+delegate their votes, and the two-day reminder makes sure that they hear of it."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
-"""Reminder times, in seconds after a warning starts. There are several, because a calendar may
-fetch the feed only daily or weekly, and misses reminders that were due before the fetch."""
+"""The reminders of a warning, in seconds after the warning starts. A calendar may fetch the feed
+only daily or weekly, and skips reminders that are already past. So there are several."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """The calendar shows these kinds of notice on their start date. Other notices without a deadline
@@ -26,7 +26,7 @@ appear on today's date."""
 
 _ENTRIES_KEPT: Final = 100_000
 _served_at: Final[dict[UUID, int]] = {}
-"""When this process first served each feed entry. Entries without a time on chain get this date."""
+"""When this process first served each feed entry. An entry with no time on chain gets this date."""
 
 _LINE_OCTETS: Final = 75
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})
@@ -34,8 +34,8 @@ _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\
 
 @dataclass(frozen=True, slots=True)
 class Feed:
-    """Renders a wallet's notices as an Atom feed or a calendar. `id` must be the same on every
-    server, so that entries keep their ids. `origin` + `path` is the URL of the wallet's page."""
+    """Renders a wallet's notices as an Atom feed or a calendar. The entries' ids derive from `id`,
+    so it must be the same on every server. `origin` + `path` is the URL of the wallet's page."""
 
     id: UUID
     title: str

@@ -28,8 +28,8 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """Use the offering's forecast rent as the benchmark, with the worst case's yearly
-        decline."""
+        """Take the benchmark from the offering's rent forecast. Lower that rent each year as in the
+        outlook's worst case."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None

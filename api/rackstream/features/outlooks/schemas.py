@@ -28,8 +28,8 @@ class OutlookMonth(Model):
 
 
 class OutlookCase(Model):
-    """The projected return if rents change by `rentChangeBps` a year. Months count from 1, and a
-    null month means never."""
+    """The projected return if rents change by `rentChangeBps` a year. `paybackMonth` and
+    `defaultMonth` count from 1, and are null if the event never happens."""
 
     rent_change_bps: int
     return_bps: int = Field(description="The internal rate of return a year.")
@@ -62,8 +62,8 @@ class OutlookAnswer(Model):
 
 
 class PayersAnswer(Model):
-    """A cluster's income by source in the last `hours` (720 at most). The totals for inference,
-    leases and outside income include related parties."""
+    """A cluster's income by source, over the last `hours` hours (at most 720). The totals for
+    inference, leases and outside income include payments from related parties."""
 
     block: AnswerBlock
     hours: int

@@ -25,7 +25,8 @@ from rackstream.schemas import (
 
 
 class PositionAmounts(Model):
-    """The amounts of a position: gain = book + income + returned − paid, claimed or not."""
+    """The amounts of a position. Its gain is book value + income + returned − paid. Income counts
+    even if it is not claimed yet."""
 
     paid_usd6: BigInteger
     returned_usd6: BigInteger = Field(
@@ -52,7 +53,7 @@ class ListedPosition(PositionAmounts):
 
 
 class ListedEntry(Model):
-    """One transaction's change of the address's shares and dollars. Outflows are negative."""
+    """How one transaction changed the address's shares and dollars. Outflows are negative."""
 
     time: int
     cluster_id: int
@@ -78,7 +79,8 @@ class ListedExposure(Model):
 
 
 class ConvertedAmounts(Model):
-    """Amounts in another currency, rounded down to eight decimals. Null without a current rate."""
+    """Amounts in another currency, rounded down to eight decimals. They are null if no current
+    exchange rate is known."""
 
     currency: str
     source: str
@@ -116,7 +118,7 @@ class PlannedTrade(Model):
 
 
 class PurchaseAnswer(Model):
-    """A purchase that is spread across clusters. The three amounts add up to its budget."""
+    """A purchase spread across clusters. Its budget is the sum of the three `…Usd6` fields."""
 
     block: AnswerBlock
     spent_usd6: BigInteger = Field(description="Spent by earlier trades of this purchase.")

@@ -13,8 +13,8 @@ from rackstream.types import Address, Digest
 
 @dataclass(frozen=True, slots=True)
 class Operator:
-    """A reporter's operator. `key` is None unless the reporter is registered. The operator may
-    withdraw its bond from `exit_at` on."""
+    """The account that runs a reporter. `key` is the reporter's signing address, or None if it is
+    not registered. From the time `exit_at`, the operator may withdraw its bond."""
 
     address: Address
     key: Address | None
@@ -68,7 +68,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """A dispute's outcome. `counted` has the final figures, omitting energy reported too late."""
+    """A dispute's outcome. `counted` has the final figures, with no energy if reported late."""
 
     counted: ClusterFigures
     is_by_arbiter: bool

@@ -15,7 +15,7 @@ class ShareUnits(Model):
 
 
 class HoldersAnswer(Model):
-    """A page of holders. All pages use the first one's block, so nobody is missed or repeated."""
+    """A page of holders. All pages are read at the same block, so nobody is missed or repeated."""
 
     block: AnswerBlock
     cluster_id: int

@@ -1,7 +1,7 @@
 """The keeper releases expired pledges that still divert their owner's income.
 
-It skips pledges with little income. An expired pledge that diverts no income only prevents its
-owner from selling, and the owner can release it.
+It skips pledges that divert little or no income. Such a pledge mainly stops its owner from selling
+the shares, and the owner can release it at any time.
 """
 
 from __future__ import annotations

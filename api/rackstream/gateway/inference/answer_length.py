@@ -3,9 +3,9 @@
 A request with `max_tokens` needs a payment for that many tokens, or for as many as fit into the
 context. Without `max_tokens`, the payment decides the length, up to the context's limit:
 
-1. `Cost.least_usd6` covers the input and a short answer, `Cost.most_usd6` the longest one.
-2. The gateway reserves an amount between the two, leaving funds for the payer's other requests.
-3. `output_tokens` is the length that this amount pays for.
+1. Compute the cost with a short answer (`Cost.least_usd6`) and with the longest (`most_usd6`).
+2. Reserve an amount between these two costs, leaving funds for the payer's other requests.
+3. Limit the answer to the length that the reserved amount pays for (`output_tokens`).
 
 If the operator sets `DEFAULT_MAX_TOKENS`, that fixed length replaces these three steps.
 """
@@ -26,15 +26,14 @@ UNKNOWN_CONTEXT_TOKENS: Final = 4_096
 
 OFFERED_TOKENS: Final = 16_384
 OFFERED_USD6: Final = 1_000_000
-"""Caps the x402 offer for a request without `max_tokens`, together with OFFERED_TOKENS. The
-customer pays the whole offer, and can withdraw the unused part only a day later. x402's
-official clients pay at most one dollar."""
+"""For a request without `max_tokens`, an x402 offer asks for at most this much, and for at most
+OFFERED_TOKENS tokens. The customer pays the whole offer, and must wait a day to withdraw the unused
+part. Also, x402's official clients refuse to pay more than one dollar."""
 
 
 class AnswerLength(NamedTuple):
-    """The length of each answer in tokens: at least `shortest`, at most `longest`. They are equal
-    if the request or the operator has set a limit.
-    """
+    """The range for an answer's token limit. The payment decides where in the range the limit lies.
+    If the request or the operator sets the limit, `shortest` equals `longest`."""
 
     shortest: int
     longest: int
@@ -55,7 +54,7 @@ class AnswerLength(NamedTuple):
 
     def cost(self, request: InferenceRequest, price: Price, lowest: Price) -> Cost:
         """Return the request's minimum and maximum cost at `price`. `lowest` is the lowest recent
-        price, at which an earlier x402 offer may have been made."""
+        price. An x402 payment may be as low as that, because it may answer an earlier offer."""
 
         def charge(price: Price, tokens: int) -> int:
             return price.charge_up_usd6(request.max_input, tokens * request.answers)
@@ -78,11 +77,12 @@ class AnswerLength(NamedTuple):
     def max_tokens(
         self, request: InferenceRequest, tokens: int, context_tokens: int | None
     ) -> int | None:
-        """The token limit to send to the server; None if the context is the tighter limit.
+        """Return the token limit to send to the server, or None to let the context end the answer.
 
-        Plain completions always get a limit, because servers otherwise stop after 16 tokens. Pass
-        `context_tokens` only for servers that stop at the end of the context. Such servers reject a
-        request if the prompt plus the limit exceeds the context.
+        Pass `context_tokens` only for a server that stops at the end of its context. Such a server
+        rejects a request whose prompt plus limit exceeds the context, so the limit is lowered or
+        omitted. Plain completions always get a limit, because they would otherwise stop after 16
+        tokens.
         """
         if context_tokens is None:
             return tokens

@@ -1,14 +1,14 @@
 """Settles payments of x402's scheme `exact` on chain, in batches.
 
-1. When the last batch is mined, the next one is formed, and stored before it is sent. It either
-   settles the due payments for one cluster and model, or reports the usage of a batch that was
-   settled in advance. Such a report waits until the usage of all the batch's payments is known.
-2. The batch is sent until it is mined, and again if a reorganisation removes its block. A request
-   that waits for one of its payments continues once the settler contract's event lists the payment.
-3. Once the batch has enough confirmations, the outcome of each payment is recorded from these
-   events. Only then is the usage of a batch that was settled in advance reported.
-4. The contract skips a payment that was cancelled, that fails, or that somebody else settled. In
-   the last case the payment counts as paid. A payment also fails when it expires.
+1. Once the previous batch is mined, form a batch of due payments for one cluster and model, and
+   store it.
+2. Send the batch until it is mined, and again if a reorganisation removes its block. A request that
+   waits for its payment continues as soon as the settler contract's event lists that payment.
+3. Once the batch has enough confirmations, record each payment's outcome from these events. The
+   contract skips a payment that is cancelled, expired or failing. It also skips one that somebody
+   else has settled, which counts as paid.
+4. If the batch was settled before its usage was known, report the usage in a second transaction,
+   as soon as it is known for all of the batch's payments.
 
 After a crash, the process continues with the stored batch. Sending a batch twice settles nothing
 twice: the stablecoin accepts an authorisation only once.
@@ -51,7 +51,7 @@ MAX_PAYMENTS: Final = 50
 
 NOT_MOVED: Final = "transaction_failed"
 CANCELLED: Final = "authorization_cancelled"
-"""The two failure reasons that a payer can cause. Both waste the gateway's gas."""
+"""NOT_MOVED and CANCELLED are the failures that a payer can cause. Both waste the gateway's gas."""
 
 # Interval for checking a batch in progress.
 _POLL_SECONDS: Final = 0.2
@@ -139,8 +139,8 @@ class BatchSettler:
         return Digest(sent[-1].hash) if sent else None
 
     async def run(self, poll_seconds: float = _POLL_SECONDS) -> None:
-        """Settle payments until cancelled. `poll_seconds` can shorten the two pauses that delay
-        requests: while payments are gathered, and while their batch waits to be mined."""
+        """Settle payments until cancelled. Requests wait while payments are gathered, and while a
+        batch is mined. A small `poll_seconds` shortens the loop's pauses in both phases."""
         short_pause = min(poll_seconds, _POLL_SECONDS)
         while True:
             try:
@@ -264,8 +264,8 @@ class BatchSettler:
         return await self.client.block(max(newest.number - depth, 0)) if depth else newest
 
     async def _mined(self, batch: Batch) -> Receipt | None:
-        """Return the mined transaction that settled the batch, or None. Duplicates have no
-        effect."""
+        """Return the batch's mined transaction, or None. If several were mined, prefer the one that
+        settled payments: the others had no effect."""
         idle = None
         for transaction in await self.sender.store.of(batch.purpose):
             mined = await self.client.receipt(transaction.hash)
@@ -277,9 +277,8 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Close an unmined batch that is no longer needed, and return whether it was closed. A
-        batch is not needed once its payments expired, or somebody else settled or allocated
-        them."""
+        """Close an unmined batch if it is no longer needed, and return whether it was closed. That
+        happens if its payments have expired, or if somebody else has settled or paid them out."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):

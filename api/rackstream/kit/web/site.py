@@ -30,7 +30,7 @@ class AtBlock(Protocol):
 
 
 class Notices(Protocol):
-    """The interface of `features/notices`, for features that may not import it."""
+    """The interface of `features/notices`. Features that must not import that package use this."""
 
     async def read_many(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
         """The notices of each cluster, for the macros of `notice_macros.html`."""
@@ -39,7 +39,7 @@ class Notices(Protocol):
         """A party's protections, for the macros of `notice_macros.html`."""
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None) -> list[str]:
-        """The notices and protections as the terms of a plan."""
+        """Word the clusters' notices and protections as terms that a user reads before signing."""
 
 
 class Site:
@@ -92,9 +92,9 @@ class Site:
         index_block: int | None = None,
         **values: object,
     ) -> HTMLResponse:
-        """Render a template as a page that browsers must not cache, because its amounts grow.
+        """Render a template as a page. Caching is forbidden, as its amounts grow by the second.
 
-        The footer names the block of `reading`, and the block of the figures from the index.
+        The footer names two blocks: that of `reading`, and `index_block` for the indexed figures.
         """
         now = None if reading is None else max(self.clock.now_ms() / 1_000, reading.block.time)
         text = self.render(template, now=now, reading=reading, index_block=index_block, **values)

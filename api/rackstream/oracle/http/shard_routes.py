@@ -1,4 +1,4 @@
-"""Endpoints that serve an epoch's shards to peers and auditors, who verify every answer."""
+"""Endpoints that serve an epoch's shards to peers and auditors. Callers verify every response."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ ShardPath = Annotated[
 async def get_shard_roots(
     request: Request, epoch: EpochPath, cluster_ids: ClusterIdsQuery
 ) -> schemas.ShardRoots:
-    """Returns each shard's Merkle root, computed from all batches that this reporter has. Only
-    clusters whose report for this epoch is due are listed."""
+    """Returns each shard's Merkle root, computed from all batches that this reporter has. A cluster
+    is listed only if it is due to be reported for this epoch."""
     found = await reporter_of(request).sharded_evidence.due_roots(
         {ClusterId(cluster_id) for cluster_id in cluster_ids}, Epoch(epoch)
     )
@@ -56,7 +56,7 @@ async def get_shard_roots(
 async def get_batch_roots(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """Returns the sample root of each batch, 32 bytes each."""
+    """Returns the Merkle root of each batch's samples, as consecutive 32-byte values."""
     return Response(await _batch_roots(request, epoch, cluster_id, shard, root), media_type=_BINARY)
 
 
@@ -69,8 +69,8 @@ async def get_batch_roots(
 async def get_shard_batches(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """Returns the signed batches, one per line. They and the cluster's manifest are enough to
-    recompute the shard."""
+    """Returns the shard's signed batches, one per line. To recompute the shard, you need only these
+    batches and the cluster's manifest."""
     selection = Selection(await _batch_roots(request, epoch, cluster_id, shard, root))
     closer = reporter_of(request).shard_closer
     lines = await closer.batch_lines(ClusterId(cluster_id), Epoch(epoch), shard, selection)
@@ -87,8 +87,8 @@ async def get_shard_batches(
 async def post_wanted_batches(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath
 ) -> Response:
-    """Returns the signed batches whose sample roots are in the request, one per line. Send at most
-    5,000 roots of 32 bytes each. The response is cut off at 32 MiB: request the rest again."""
+    """Returns the requested signed batches, one per line. The body lists their sample roots: up to
+    5,000, of 32 bytes each. The response ends at 32 MiB, so ask again for any missing batches."""
     roots = await read_body(request, 32 * MAX_BATCHES_ASKED)
     if len(roots) % 32:
         raise Malformed("body", roots, "roots of 32 bytes each")

@@ -8,7 +8,7 @@ from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 REPORTS: Final = 24
-"""The reports per day, if this reporter has to send all of them."""
+"""The number of reports in a day. The estimate assumes that this reporter sends all of them."""
 
 # `report_1`, `report_100` and `finalize_1` in tests/gas/ledger.json.
 _REPORT_GAS: Final = 94_400

@@ -28,7 +28,7 @@ MAX_BLOCK_AGE_SECONDS: Final = 600
 older block means that the node lags or the clock is fast."""
 
 _FEW_BLOCKS: Final = 1_000
-"""If a node's limit of blocks per event query is below this, a service's first start is slow."""
+"""A node that allows fewer blocks than this per event query makes a service's first start slow."""
 
 _ANY_ACCOUNT: Final = Address("0x" + "00" * 20)
 
@@ -156,8 +156,8 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
 
 
 async def blocks(client: ChainClient, confirmations: int | None, prefix: str) -> Finding:
-    """Report the block time and the confirmations needed. Check that the node can still read the
-    state at that depth."""
+    """Report the block time and the number of confirmations needed. Check that the node still has
+    the state of a block that is so many confirmations old."""
     block_time, depth = await client.block_time(), await depth_of(client, confirmations)
     if client.chain_id == LOCAL_CHAIN_ID:
         return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
@@ -182,7 +182,7 @@ async def blocks(client: ChainClient, confirmations: int | None, prefix: str) ->
 
 
 async def signing(contract: Contract, own: Eip712Domain) -> Finding:
-    """Check that the contract's EIP-712 domain equals `own`, which this release signs with."""
+    """Check that the contract expects the EIP-712 domain `own`, in which this release signs."""
     _, name, version, chain_id, verifying, _, _ = await contract.read_all("eip712Domain")
     if (name, version, chain_id, Address(verifying)) == (
         own.name,

@@ -1,21 +1,21 @@
-"""Sends an account's transactions one at a time, until each is mined. Each is stored first.
+"""Stores and sends an account's transactions, one at a time, until each is mined.
 
 Only processes that hold the database's lock send for an account, and they take turns. The caller
-repeats the call that it wants to be mined, and each time the sender takes one step:
+passes the same `Call` to `advance` until it is mined. Each time, the sender takes one step:
 
 1. If a transaction with the account's next nonce was already signed, the same bytes are sent again
    until it is mined. This is always safe, and it is also how a restarted process continues. It does
    not matter what that transaction was for: its nonce is taken.
-2. A transaction that is not mined after `REPLACE_SECONDS` is replaced by one with the same nonce
-   for the current call. The replacement outbids the old transaction only if the node has that in
-   its pool, or demands a higher fee. Otherwise the replacement pays the current market price.
+2. A transaction that is not mined after `REPLACE_SECONDS` is replaced. The replacement has the
+   same nonce, but makes the current call. It normally pays the market price. It outbids the old
+   transaction only if the node still holds the old one, or demands a higher fee.
 3. If no transaction has the account's next nonce, one is signed, stored and sent. This also retries
    a call whose earlier transaction reverted, lost its nonce to another, or follows a nonce gap. A
-   call that was just mined is not signed again until all nodes have its block, because the caller
-   may have read a node that lags.
+   call that was just mined is not signed again until all nodes have its block. Until then, the
+   caller may be repeating the call only because a lagging node does not show its effect.
 
 Because transactions are sent one at a time, this process never leaves a gap in the nonces. If the
-service had another account before, that account's transactions stay recorded under it.
+service changes its account, the old transactions stay stored under the old account.
 """
 
 from __future__ import annotations
@@ -58,9 +58,8 @@ _REPLACEMENT_DENOMINATOR: Final = 4
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A contract call. `purpose` identifies it across repeated attempts. The part before its first
-    `/` is the category for metrics.
-    """
+    """A contract call. `purpose` is a name that stays the same when the call is retried. In
+    metrics, the call's category is the part of `purpose` before the first `/`."""
 
     purpose: str
     to: Address
@@ -72,10 +71,10 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """The state of the transaction that is waiting to be mined. Times are the event loop's.
+    """The state of the transaction that is waiting to be mined. Times use the event loop's clock.
 
-    `refusal` is the node's reason for rejecting it, or None if it is in the node's pool. `since` is
-    when that state began, or infinity before the node's first response.
+    `refusal` is the node's reason for rejecting it, or None if the node has it in its pool. `since`
+    is when it was first rejected or accepted. Until the node responds, `since` is infinity.
     """
 
     hash: Digest
@@ -88,8 +87,8 @@ class _Waiting:
 class Sender:
     """Signs, stores and sends an account's transactions, one at a time, until they are mined.
 
-    Transactions wait while gas costs more than `max_fee_per_gas` wei. `turn` returns a lock shared
-    with other processes' senders. `on_unpaid` is called if the account cannot pay for gas.
+    Transactions wait while gas costs more than `max_fee_per_gas` wei. `turn()` gives a lock that
+    keeps other processes from sending meanwhile. `on_unpaid()` is called if gas cannot be paid.
     """
 
     account: SigningAccount
@@ -150,8 +149,8 @@ class Sender:
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
         """Pick the current transaction among those signed with one nonce.
 
-        This is the last one sent, or after a restart the last one stored. The two can differ,
-        because signing again at an earlier price reproduces an earlier transaction.
+        This is the last one sent. After a restart that is unknown, so the last one stored is used.
+        The two can differ: signing again at an old price reproduces an older stored transaction.
         """
         waiting = self._waiting
         return next((tx for tx in signed if waiting and tx.hash == waiting.hash), signed[-1])

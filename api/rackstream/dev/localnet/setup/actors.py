@@ -1,4 +1,4 @@
-"""Acts for the local test accounts: sends their transactions, admits them and funds them."""
+"""Sends transactions for the local test accounts, and admits and funds these accounts."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Actors:
     async def run(
         self, account: Account | int, planner: Callable[..., Awaitable[Plan]], *arguments: Any
     ) -> None:
-        """Call `planner(platform, address, *arguments)` and send its steps, until none are left."""
+        """Call `planner(platform, address, *arguments)` and send the steps. Repeat until done."""
         address = dev_accounts.account(account).address
         while True:
             plan = await self.chain.retry(lambda: planner(self.platform, address, *arguments))
@@ -60,9 +60,8 @@ class Actors:
 
     @asynccontextmanager
     async def recorded_after_checkpoint(self) -> AsyncIterator[None]:
-        """Save the chain's state at the end of the `with` block, and only then add the new
-        contracts to the deployment record. The record thus never lists a contract lost in a
-        crash."""
+        """Delay recording the contracts that the `with` block creates until a checkpoint is saved.
+        Otherwise a crash could lose a contract that the deployment record already lists."""
         own = self.platform
         with TemporaryDirectory() as scratch:
             self.platform = Platform(own.client, own.deployment, Path(scratch), artifacts.current)
@@ -74,7 +73,7 @@ class Actors:
                 self.platform = own
 
     async def admit(self, investor: Account, country: int = _COUNTRY, days: int = 3_650) -> None:
-        """Have the KYC provider attest a wallet, unless it already has."""
+        """Have the KYC provider admit a wallet, unless the wallet is already admitted."""
         if await self.platform.identity.attestation_of(investor.address) is not None:
             return
         now, is_institution = await self.chain.now(), investor == dev_accounts.HOLDERS[0]

@@ -1,4 +1,4 @@
-"""Sets up the platform with its first cluster, which has the trace's GPUs."""
+"""Sets up the platform and its first cluster. That cluster's GPUs are those in the trace."""
 
 from __future__ import annotations
 
@@ -79,9 +79,9 @@ async def open_cluster(
     """Set up a live cluster with the trace's GPUs, its holders, customers and prices.
 
     Args:
-        anchor_ms, until_ms: The replay's start and end. Set-up must end in the hour before it.
-        deliver_by: The offering's delivery date. The offering advances the chain's clock by
-            OFFERING_SECONDS. With None, shares are issued directly and the clock is not advanced.
+        anchor_ms, until_ms: The replay's period. Set-up must end in the hour before `anchor_ms`.
+        deliver_by: The offering's delivery date. Running the offering advances the chain's clock by
+            OFFERING_SECONDS. If None, there is no offering, and the shares are issued directly.
     """
     on_step("deploying the contracts")
     await platform.deploy(actors)

@@ -42,7 +42,7 @@ _gateway_option = click.option(
 @payment.reads("balance", has_account=True)
 @payer_option
 async def balance(run: Run, payer: Address | None) -> None:
-    """Show a prepaid balance for inference, its session keys, and the money that gateways lock."""
+    """Show a prepaid balance for inference, its session keys, and any money locked by gateways."""
     from rackstream.features.payments import messages, reader
 
     found = await reader.read_balance(run.platform, payer or run.address)
@@ -56,7 +56,7 @@ async def balance(run: Run, payer: Address | None) -> None:
 async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> None:
     """Add dollars to a balance for inference.
 
-    The same deposit within 24 hours needs --again.
+    To deposit the same amount again within 24 hours, pass --again.
     """
     from rackstream.features.payments import plans
 
@@ -92,7 +92,7 @@ async def withdraw(run: Run) -> None:
 @payment.sends("release-lock", signer="anybody")
 @payer_option
 async def release_lock(run: Run, payer: Address | None) -> None:
-    """Return money to a balance that a gateway locked but did not collect in time."""
+    """Unlock money that a gateway locked but did not collect in time. It returns to the balance."""
     from rackstream.features.payments import plans
 
     if sent := await run.send(await plans.release_locks(run.platform, run.address, payer)):
@@ -146,8 +146,8 @@ receipt_options = option_group(
 async def trace(run: Run, **source: Any) -> None:
     """Show where the dollars of one paid request are now.
 
-    RECEIPT is in the header Receipt-Id of the request's answer. The gateway is not trusted: its
-    signature and proof are checked, and everything else is read from the chain.
+    RECEIPT is the value of the response header Receipt-Id. You need not trust the gateway: the
+    command checks its signature and Merkle proof, and reads everything else from the chain.
     """
     from rackstream.features.payments.tables import trace_tables
 
@@ -216,7 +216,7 @@ async def list_stuck(run: Run, **search: Any) -> None:
 @_optional_cluster
 @stuck_options
 async def sweep(run: Run, **search: Any) -> None:
-    """Forward a cluster's stuck payments to it, or the fees to the treasury."""
+    """Forward stuck payments to their cluster. With --treasury, pay out the platform's fees."""
     from rackstream.chain.signer import StepsFailed
     from rackstream.features.payments import messages, plans
 

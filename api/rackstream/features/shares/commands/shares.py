@@ -53,8 +53,8 @@ async def issue(
 ) -> None:
     """Issue shares to one admitted investor, or to a list of them.
 
-    Each number is a wallet's total: only the shares that it has not yet received are issued. So you
-    can use the same list again, even with new lines or higher numbers.
+    Give the total that each wallet should have been issued. The command issues only the shares that
+    are still missing. So you can safely use a list again, even with new lines or higher totals.
     """
     from rackstream.features.shares import plans
     from rackstream.features.shares.allocations import read_allocations
@@ -127,8 +127,8 @@ async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None
 async def set_limits(run: Run, cluster_id: int, **options: Any) -> None:
     """Change who may hold a cluster's shares. Limits that you do not name stay as they are.
 
-    Looser limits take effect at once. Once shares are issued, tighter ones need seven days' notice
-    and then `apply`, and lock-ups cannot be added or extended.
+    Looser limits take effect at once. After shares have been issued, a tighter limit waits for
+    seven days, and you must then run `apply`. Issued shares cannot get a new or longer lock-up.
     """
     from rackstream.features.shares import plans
 
