@@ -1,7 +1,7 @@
-"""A small HTTP/1.1 client for frequent requests: to nodes and model servers.
+"""A small HTTP/1.1 client for the frequent requests to RPC nodes and model servers.
 
-It uses the environment's proxy, has no redirects or compression, and never sends a request twice.
-Every failure is a ConnectionError whose text has no part of the URL.
+It uses the proxy that the environment sets. It supports neither redirects nor compression, and
+never retries. Every failure is a ConnectionError, whose message contains no part of the URL.
 """
 
 from __future__ import annotations
@@ -237,8 +237,8 @@ class Origin:
     The URL may contain a path, a user and a password."""
 
     def __init__(self, url: str, connect_seconds: float, *, upgrades: bool = False) -> None:
-        """Set `upgrades` if connections will switch to another protocol. They then tunnel through
-        the proxy, as TLS connections do. Raises NotConnected if the URL is invalid."""
+        """Set `upgrades` if the connections will switch from HTTP to another protocol. A proxy is
+        then used as a tunnel, as it is for TLS. Raises NotConnected if the URL is invalid."""
         try:
             parts = urlsplit(url)
             self._server = _Hop.of(parts)

@@ -1,14 +1,14 @@
 """Traces a payment of the x402 scheme `exact` until it becomes income of a cluster.
 
-1. The receipt's id is the hash of payer and nonce. The stablecoin's events identify the transaction
-   that used this authorisation, and prove that it moved the amount to the receiving address of the
-   receipt's cluster and gateway.
-2. The settler's events in that transaction show whether the payment was settled, or settled before
-   its usage was known; the batch's later events show the rest. If the settler has no event for it,
-   somebody submitted it to the stablecoin directly, and the money stays at the address until it is
-   swept.
-3. InferencePayments' Credited event contains the credits by payer and amount. If a payer has
-   several payments in the batch, the settler's calldata identifies the right one.
+1. The receipt's id is the hash of the payer and the nonce of a transfer authorisation. The
+   stablecoin's events show which transaction used that authorisation. They also prove that the
+   amount reached the receiving address of the receipt's cluster and gateway.
+2. The settler contract's events in that transaction show the batch that settled the payment. If the
+   usage was not known yet, a later event of the batch reports it. If the settler has no event for
+   the payment, somebody submitted it directly to the stablecoin. The money then stays at the
+   receiving address until it is swept.
+3. The unused part is credited to the payer, in a Credited event of InferencePayments. If the payer
+   has several payments in the batch, the settler's calldata shows which credit is this payment's.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from rackstream.types import Address, Digest
 
 @dataclass(frozen=True, slots=True)
 class Spent:
-    """The part of an x402 payment that became income. `event`, `tx_receipt` and `reference` locate
-    the IncomeAllocated event that follows."""
+    """The part of an x402 payment that became income. The tracer uses `event`, `tx_receipt` and
+    `reference` to find the IncomeAllocated event for that income."""
 
     event: DecodedEvent
     reference: Digest
@@ -194,9 +194,9 @@ class X402PaymentTracer(TraceReader):
     async def _swept(
         self, trace: TraceBuilder, used: DecodedEvent, pay_to: Address, value: Fraction
     ) -> Spent | None:
-        """Trace a payment that was submitted directly to the stablecoin. Return its income, or None
-        until it is swept. The whole payment becomes income even if the payer gets a refund, because
-        the gateway pays that refund from its own dollars."""
+        """Trace a payment that bypassed the settler contract. Return its income, or None until the
+        money is swept from the receiving address. A refund does not reduce the income, because the
+        gateway pays refunds from its own dollars."""
         receipt, to, start = trace.proven.receipt, trace.to.number, used.log.block_number
         gateway = address_word(receipt.gateway)
         refunds = await self._events(

@@ -20,8 +20,8 @@ _MIN_SECONDS: Final = Fraction(1, 10)
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A duration of `seconds`, but of at least `min_blocks` blocks. The minimum matters on slow
-    chains, because the depth of a reorganisation is measured in blocks."""
+    """A duration that lasts at least `seconds` and at least `min_blocks` blocks. Seconds alone are
+    not enough on a slow chain, because a reorganisation's depth is measured in blocks."""
 
     seconds: int
     min_blocks: int
@@ -31,11 +31,12 @@ CONFIRMED: Final = Span(24, 12)
 """The wait until a transaction is final, unless the service's CONFIRMATIONS is set."""
 
 MAX_LAG: Final = Span(20, 10)
-"""A node is not used if it lags the best node by more than this. The limit is shorter than
-CONFIRMED, so that switching nodes does not look like a reorganisation."""
+"""How far an RPC node may lag behind the best node and still be used. This is shorter than
+CONFIRMED, so that a switch to a lagging node does not look like a reorganisation."""
 
 SETTLED: Final = Span(128, 64)
-"""The age at which events can be cached. Newer ones can be reorganised, or missing at a node."""
+"""Events of this age can be cached. A newer event can still be removed by a reorganisation, or be
+unknown to a lagging node."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,10 +2,11 @@
 
 - If a node cannot be reached, does not respond in time, limits requests or returns an invalid
   response, the next one in the list is tried. A valid response is final, even if it is an error.
-- If all nodes limit requests, the request waits as long as they ask, up to PATIENCE_SECONDS in all.
-  If none can be reached, the caller gets an error within about a second.
-- A node behind a load balancer can lag, and then answers `latest` with old state. So a lower head
-  is ignored for up to MAX_LAG, and a request for a known block waits until a node has that block.
+- If all nodes rate-limit a request, it is retried after the delay that they ask for, for up to
+  PATIENCE_SECONDS in total. If no node can be reached, it fails within about a second.
+- A node behind a load balancer can lag, and then answers `latest` with old state. So a head that is
+  lower than one already seen is ignored for up to MAX_LAG. For the same reason, a request about a
+  block that is known to exist waits until a node has that block.
 - A head that is older than MAX_HEAD_AGE_SECONDS is an error, unless the chain mines on demand.
 - `check` excludes nodes of another chain and nodes that are more than MAX_LAG behind the best one,
   and includes recovered nodes again.
@@ -47,10 +48,10 @@ LAG_PAUSES = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
 """Seconds between attempts to read a block that the nodes do not have yet."""
 
 _MEASURE_SECONDS: Final = 600.0
-"""The pause between two measurements of the block time, which a chain's upgrade can change."""
+"""How often the block time is measured again. An upgrade of the chain can change it."""
 
 _SHARED_HEAD_SECONDS: Final = 0.5
-"""The time for which all reads of a process use the same head."""
+"""How long a process reuses the head that it has read, before it asks a node again."""
 
 # Errors after which the next node is tried.
 _FAILURES = (ChainUnavailable, ChainTimeout, ChainRateLimited, ChainStuck, WrongChain)
@@ -123,7 +124,8 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """The seconds since the head's timestamp, or since it was first seen if that is longer."""
+        """The head's age in seconds: since its timestamp or since we first saw it, whichever is
+        more."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -138,8 +140,8 @@ class Providers:
         return head
 
     def _saw(self, number: int) -> int:
-        """Record a node's newest block number, and return `newest`. If no node has reported that
-        height for MAX_LAG, assume a reorganisation and lower `newest` to `number`."""
+        """Record a node's newest block number, and return `newest`. If no node has confirmed
+        `newest` during MAX_LAG, assume a reorganisation and lower `newest` to `number`."""
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:
@@ -168,7 +170,6 @@ class Providers:
         return self._block_time
 
     async def blocks_in(self, span: Span) -> int:
-        """The number of this chain's blocks in a duration."""
         return (await self.block_time()).blocks_in(span)
 
     async def lag_blocks(self) -> int:
@@ -307,9 +308,9 @@ async def _newest_block(node: Node) -> int | RackstreamError:
 
 
 def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
-    """Choose the error to raise, preferably a temporary one, so that the caller retries.
+    """Choose the error to raise. A temporary error is preferred, so that the caller retries.
 
-    A lagging node's error is preferred to one about missing old events: only the lag will pass.
+    For example, a node that lags will catch up, but a node that lacks old events will not get them.
     """
     return min(
         failures,

@@ -1,4 +1,4 @@
-"""The files that Etherscan and Sourcify need to verify a deployment. Nothing is sent to them."""
+"""Writes the files that Etherscan and Sourcify need to verify contracts. It uploads nothing."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]
 
 
 async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Creation]:
-    """The Covenants and the Auction that a Vehicle's constructor created, if any."""
+    """Find the Covenants and Auction contracts that a Vehicle's constructor deployed, if any."""
     vehicle = Vehicle(platform.client, creation.address)
     governance = await governance_of(vehicle)
     if governance is None:
@@ -77,8 +77,8 @@ async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Cr
 def write_files(creation: Creation, directory: Path) -> Path:
     """Write the files that block explorers need to verify a contract. Returns their folder.
 
-    `sourcify.json` and `etherscan.form` are the bodies of their API requests. `standard-input.json`
-    and `contract.json` are for the forms on their websites.
+    `sourcify.json` and `etherscan.form` are request bodies for the explorers' APIs. To verify
+    through an explorer's website instead, use `standard-input.json` and `contract.json`.
     """
     sources = release_sources.load(creation.release)
     standard_input = sources.input_of(creation.name)

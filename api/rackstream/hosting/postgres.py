@@ -62,10 +62,10 @@ class Postgres:
         *,
         is_disposable: bool = False,
     ) -> Iterator[None]:
-        """Start the server and create its databases in the background during the `with` block.
+        """Start the server and create its databases, in a thread that runs during the `with` block.
 
-        On a new server, `migrate` is run on the first database, and the others are copied from it.
-        With `is_disposable`, writes are not flushed to disk, so a machine crash can lose them.
+        On a new server, `migrate` prepares the first database, and the others are copies of that
+        one. With `is_disposable`, writes are not flushed to disk, so a machine crash can lose them.
         """
 
         def start() -> None:
@@ -127,10 +127,11 @@ class Postgres:
         self._execute(database, renumber, first_number)
 
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
-        """Prepare a service's database for use with the key `account`.
+        """Prepare a service's database for `account`, the account that the service now signs with.
 
-        A database of an earlier key is transferred to `account` if `keeps_rows` is set. Otherwise
-        that database is renamed, so that the service starts empty, and the new name is returned.
+        The database may belong to another account. With `keeps_rows`, `account` takes it over.
+        Without, it is renamed, so that the service starts empty. Returns the new name, or None if
+        not renamed.
         """
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None

@@ -1,6 +1,6 @@
-"""The results of the library's readers: the REST API's models, which print as the commands' tables.
+"""The library's result types. They are the REST API's models, but print as tables, like commands.
 
-Amounts are integers: `_usd6` in 10⁻⁶ dollars, and `units` in 10⁻⁶ share.
+Amounts are integers. Fields that end in `_usd6` count 10⁻⁶ dollars, and `units` counts 10⁻⁶ shares.
 """
 
 from __future__ import annotations
@@ -99,7 +99,8 @@ class Result(Model):
 
 
 class Cluster(ListedCluster):
-    """A cluster with its market data. Ask and bid are None unless $1,000 is on offer."""
+    """A cluster with its market data. The ask is None if the sell offers total less than $1,000,
+    and the bid is None if the buy offers do."""
 
     ask_usd6: int | None
     bid_usd6: int | None
@@ -157,7 +158,8 @@ class Portfolio(Result, PortfolioAnswer):
 
 
 class Pledge(Model):
-    """Shares pledged to `taker`, in millionths. `payee` gets the income of `assigned` shares."""
+    """A pledge of `amount` shares to `taker`. The income of `assigned` shares goes to `payee`. Both
+    amounts are in 10⁻⁶ shares."""
 
     cluster_id: int
     taker: str

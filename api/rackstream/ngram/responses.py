@@ -56,7 +56,6 @@ class Answer:
         }
 
     def body(self) -> bytes:
-        """The complete answer as one JSON object."""
         text = self.completion.text
         said = (
             {"message": {"role": "assistant", "content": text}}

@@ -23,9 +23,8 @@ class AdmissionsSettings(BookkeepingSettings):
     Applicants can sign in only on these pages."""
 
     check_url: str | None = Field(None, pattern=r"^https?://\S*\{code\}\S*$")
-    """URL of the provider's identity check, with {code} in the place of the application's code.
-    Default: the applicant gets only the code.
-    """
+    """URL of the KYC provider's identity check. It must contain {code}, which is replaced by the
+    application's code. Default: the applicant gets the code, but no link."""
 
     token_file: Path = Path("var/admissions.token")
     """File with the secret that authorises the provider's decisions. If it is missing, the service
@@ -33,7 +32,7 @@ class AdmissionsSettings(BookkeepingSettings):
     """
 
     data_dir: Path = Path("var/admissions")
-    """Data folder of the PostgreSQL server that the service starts, for this service alone."""
+    """Data folder of the PostgreSQL server that this service starts for its own use."""
 
     port: int = Field(8_600, ge=0, le=65_535)
     """Port to listen on; 0 takes a free one and logs it."""
@@ -41,7 +40,8 @@ class AdmissionsSettings(BookkeepingSettings):
     PUBLIC_POLL_MS = 3_000
 
     day_applications: int = Field(500, ge=1, le=100_000)
-    """Maximum number of applications of each kind within 24 hours."""
+    """Maximum number of applications within 24 hours. Applications for admission, for a loan wallet
+    and for test dollars are counted separately."""
 
     ip_applications: int = Field(20, ge=1, le=100_000)
     """Maximum number of applications from one IP address in a day."""
@@ -50,5 +50,5 @@ class AdmissionsSettings(BookkeepingSettings):
     """Admit every applicant at once, except revoked ones. Allowed only with test money."""
 
     faucet_day_usd: int = Field(0, ge=0, le=10**9)
-    """Most test dollars that the faucet gives out in 24 hours; 0 turns it off. Each wallet gets at
-    most 10,000. Needs test money, and `rackstream dev minter`."""
+    """Maximum test dollars that the faucet gives to all wallets in 24 hours; 0 turns it off. One
+    wallet gets at most $10,000. Requires test money and `rackstream dev minter`."""

@@ -26,7 +26,7 @@ class ClientSettings(KeySettings):
     """Account whose balance a session key spends. Default: the key's own account."""
 
     api_key: SecretStr | None = None
-    """An API key, to use instead of a private key. It signs locally, and is never sent."""
+    """An API key, to use instead of a private key. The client signs with it, and never sends it."""
 
     gateway: Account | None = None
     """The gateway's account, which the vouchers pay. Required without an API key."""

@@ -52,47 +52,48 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """
 
     database_url: DatabaseUrl | None = None
-    """URL of a PostgreSQL database for these pages alone, `postgresql://…`, for the history of
-    clusters and holders. Default: the pages show no history.
-    """
+    """URL of a PostgreSQL database, `postgresql://…`, that stores the history of clusters and
+    holders. No other service may use this database. Default: the pages show no history."""
 
     reporters: NodeUrls = Field((), max_length=8)
     """URLs of reporters, separated by commas. The pages ask them which of an operator's machines
     send samples. Default: the pages do not list machines."""
 
     documents_dir: DirectoryPath | None = None
-    """Folder with prospectuses, and with each cluster's documents in the subfolder with its id.
-    Only files that match a hash on chain are served. Default: the pages show only the hashes.
-    """
+    """Folder with prospectuses. Put each cluster's documents in a subfolder named after the
+    cluster's id. A file is served only if its hash is on chain. Default: the pages show only the
+    hashes."""
 
     gateway_url: _PublicUrl | None = None
-    """URL of a gateway that this server and the visitors' browsers can reach, for the chat, API
-    keys and receipts. Its CORS_ORIGINS must include these pages. Default: no chat.
-    """
+    """URL of the gateway for the chat, API keys and receipts. This server and the visitors'
+    browsers must both reach it. The gateway's CORS_ORIGINS must include this site. Default: no
+    chat."""
 
     kyc_url: _PublicUrl | None = None
-    """URL of a KYC provider's own page for applying, if there is no ADMISSIONS_URL."""
+    """URL of a KYC provider's page where investors apply. Used only if ADMISSIONS_URL is not
+    set."""
 
     admissions_url: str | None = Field(None, pattern=r"^https?://\S+$")
     """URL of `rackstream admissions`, to which this server forwards applications. That service's
     ORIGINS must include these pages. Default: visitors cannot apply here."""
 
     paymaster_url: str | None = Field(None, pattern=r"^https?://\S+$", repr=False)
-    """URL of a paymaster (ERC-7677) that pays admitted wallets' network fees. Visitors never see
-    it. Requires DATABASE_URL, to track the budgets. Default: wallets pay their own fees."""
+    """URL of a paymaster (ERC-7677) that pays admitted wallets' network fees. The URL stays secret.
+    Requires DATABASE_URL, where spent fees are recorded. Default: wallets pay their own fees."""
 
     paymaster_context: dict[str, Any] = Field(default={})
     """A JSON object that the paymaster gets with each request, such as the id of a policy."""
 
     paymaster_wallet_gwei: int = Field(1_000_000, ge=1, le=10**15)
-    """Maximum fees paid for one wallet within 24 hours, in gwei; 1,000,000 are 0.001 ether."""
+    """Maximum fees paid for one wallet within 24 hours, in gwei (1,000,000 gwei = 0.001 ether)."""
 
     paymaster_day_gwei: int = Field(50_000_000, ge=1, le=10**15)
     """Maximum fees paid for all wallets within 24 hours, in gwei."""
 
     wallet_rpc_url: _PublicUrl | None = None
-    """URL of a public node, which wallets use when they add the chain. Visitors see it. Default:
-    none, except on the local chain, where it is the first RPC_URL if that is on this machine."""
+    """URL of a public RPC node, which visitors' wallets get when they add the chain. Default: none.
+    On the local chain, the default is the first RPC_URL, provided that it points to this
+    machine."""
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
     """debug, info, warning or error."""

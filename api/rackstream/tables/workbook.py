@@ -44,10 +44,10 @@ _SPREADSHEET_DIGITS: Final = 15
 def workbook_sheets(
     file: IO[bytes], columns: Sequence[Column], layout: Layout
 ) -> Iterator[dict[str, Iterator[str]]]:
-    """Open a workbook, and yield the CSV lines of each sheet that has `columns`, by title.
+    """Open a workbook, and yield a dict from sheet title to the sheet's CSV lines.
 
-    If none has them all, the closest matches are yielded. Raises TableRefused if the file is not an
-    .xlsx workbook, is too large, or is damaged.
+    The dict has the sheets that contain all `columns`, or else the sheets that come closest. Raises
+    TableRefused if the file is not an .xlsx workbook, is too large, or is damaged.
     """
     # Imported here because most tables are CSV.
     from openpyxl import load_workbook

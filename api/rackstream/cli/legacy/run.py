@@ -1,4 +1,4 @@
-"""`rackstream run NAME`: the old spellings. In a checkout, `ape run NAME` runs the same."""
+"""Runs legacy commands: `rackstream run NAME`, or `ape run NAME` in a source checkout."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ from rackstream.kit.cli.nouns import SETTINGS, Group
 
 
 def old_command(name: str) -> click.Command:
-    """Import and return the legacy command with this name."""
     module = import_module(f"rackstream.cli.legacy.{OLD_SPELLINGS[name].feature}")
     return cast(click.Command, getattr(module, name))
 

@@ -46,7 +46,7 @@ from rackstream.types import Address, Epoch
 
 @dataclass(frozen=True)
 class HolderResult:
-    """A holder's result in 10⁻⁶ dollars, including the result of its loan wallet."""
+    """A holder's income in 10⁻⁶ dollars, including that of shares pledged for a loan."""
 
     name: str
     address: Address
@@ -61,7 +61,7 @@ class Ending:
     """The state on chain at the end of the scenario.
 
     Attributes:
-        accounts: The state of each holder's own wallet, and of the loan wallet.
+        accounts: The income state of each holder's wallet, and of the wallet with pledged shares.
         exact: The income of each wallet as `StreamAttribution` computes it, without rounding.
     """
 
@@ -250,8 +250,8 @@ def _plain(figures: ClusterFigures) -> EpochFigures:
 
 
 def operating_cost_usd6(opened: LocalCluster, epochs: int, energy_wh: int, available: int) -> int:
-    """Compute the operator's cost, rounded down: energy × PUE × tariff, plus the contracted rate
-    for the `available` GPU-seconds. Energy is capped at the GPUs' maximum power."""
+    """Compute the operator's cost, rounded down. It is energy × PUE × tariff, plus the `available`
+    GPU-seconds at the contracted rate. Energy counts only up to the GPUs' maximum power draw."""
     terms = CostTerms(
         from_epoch=Epoch(0),
         gpu_count=opened.term("gpuCount"),

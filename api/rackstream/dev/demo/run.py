@@ -2,12 +2,12 @@
 
 1. Read the traces. Invalid files are refused before anything is started.
 2. Start anvil and PostgreSQL, offer a cluster's shares and take it live.
-3. Start reporters, agents, a model's server and a gateway. Replay the traces epoch by epoch, then
-   let the holders' stream run out.
-4. Stop all processes, check the equations, write chart, summary and report, print the overview.
+3. Start reporters, agents, a model server and a gateway. Replay the traces epoch by epoch. Then
+   advance the time until all of the holders' income has been paid out.
+4. Stop all processes and check the equations. Write the result files, and print an overview.
 
-Exit status: 0 all equations hold, 1 an equation fails or a process keeps dying, 2 invalid input,
-130 interrupted.
+The exit status is 0 if all equations hold, and 1 if one fails or a process keeps dying. It is 2 for
+invalid input, and 130 after an interrupt.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class DemoOptions:
     """The options of `rackstream demo`.
 
     Attributes:
-        trace, requests: Files with GPU telemetry and requests; None: synthetic ones.
+        trace, requests: Files with GPU telemetry and with requests. None selects synthetic data.
         epochs: Maximum number of replayed epochs.
         an_hour: Average number of requests per epoch.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.

@@ -12,7 +12,7 @@ from rackstream.dev.scenario.quiet_chain import PlannedCall, call
 from rackstream.domain.signing.hashing import keccak256
 
 _DELEGATE_DAY, _PROPOSE_DAY, _VOTE_DAY, _EXECUTE_DAY = 1, 2, 6, 13
-"""Voting begins 3 days after the proposal, and lasts 7."""
+"""Days of the month. Voting begins 3 days after the proposal, and lasts 7 days."""
 
 ACT_DAY: Final = _EXECUTE_DAY + 14
 """The day of the month from which the Vehicle can execute the approved calls."""
@@ -24,8 +24,8 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """A vote on the largest holder's proposal. The two largest holders vote for it, the third votes
-    against, and the rest abstain. With `refuses`, the three vote the other way."""
+    """A vote on a proposal by the largest holder. The two largest holders vote yes, the third votes
+    no, and the rest abstain. If `refuses` is set, those three votes are reversed."""
 
     def __init__(
         self,

@@ -13,14 +13,15 @@ class MonthResult:
 
     Attributes:
         income: Paid by customers on the payday.
-        operator, reserve, holders: The amount that each got on the payday. The operator's amount is
-            net of escrow that reports have released.
+        operator, reserve, holders: What each got on the payday. Money that was held in escrow for
+            the operator, but that reports have since released, is subtracted from `operator`.
         lenders: The amount that each loan got on the payday.
         debts: What each loan is owed.
         coverage_bps: (rent earned − operating cost) ÷ (interest + scheduled principal), in
             1/10,000; None if no payment is due.
-        operator_short, lenders_short: Due but unpaid. A cash sweep does not increase what is due.
-        is_swept: Whether a loan that sweeps cash received money.
+        operator_short, lenders_short: What is due to each but unpaid. The early repayments of a
+            cash sweep do not count as due.
+        is_swept: Whether a loan got money while its cash sweep was on.
         is_default: Whether a loan was in default, on the payday or the day before.
     """
 
@@ -76,7 +77,7 @@ class Sale:
     """The price of the used GPUs, and its recipients.
 
     Attributes:
-        prepaid_rent: Paid by customers for months after the sale, and owed to them.
+        prepaid_rent: Rent that customers paid for months after the sale. It is owed back to them.
     """
 
     month: int
@@ -93,10 +94,10 @@ class LifeOutcome:
 
     Attributes:
         months: The result of each month. In month 0 the GPUs are accepted.
-        compared: How many figures of the contracts were equal to the exact model's.
+        compared: The number of on-chain figures that were checked against the exact Python model.
         reports: Hours that the oracle counted.
-        supplier: What the supplier kept.
-        dismissed_operator: The dismissed operator's part of `operator`; None without a dismissal.
+        supplier: The money that the hardware supplier received and kept.
+        dismissed_operator: The part of `operator` that went to a dismissed operator, if any.
         refinanced: The part of the senior loan that a new loan repaid.
     """
 

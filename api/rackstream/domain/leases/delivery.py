@@ -1,9 +1,9 @@
-"""The GPU time that a lease lacked in an hour. All reporters must compute the same number.
+"""Computes a lease's undelivered GPU time in an hour. All reporters must get the same number.
 
-1. An hour's GPUs are those of the last placement before it began.
-2. A GPU that several leases name counts for the one with the lowest id.
-3. A GPU delivers the time in which the cluster's report has it as available. One that is not
-   registered in the cluster in that hour delivers nothing.
+1. A lease has the GPUs that were last assigned to it (its placement) before the hour began.
+2. A GPU that is assigned to several leases counts only for the lease with the lowest id.
+3. A GPU's delivered time is its available time, as measured for the cluster's report. A GPU that is
+   not registered in the cluster in that hour delivers nothing.
 4. The rest of the rented time is missing. It is rounded up to GPU-seconds for each hour, so the
    total does not depend on how the hours are grouped into statements.
 """

@@ -1,11 +1,11 @@
-"""A signed request for a customer's receipts, as a bearer token that is valid for one gateway.
+"""Bearer tokens with which customers list their receipts. Each is valid at one gateway.
 
-A payer's token gives access to all of the payer's receipts. A session key's token covers only the
-receipts that this key paid for. The gateway needs neither private key.
+A token that the payer signed covers all of the payer's receipts. A token that a session key signed
+covers only the receipts that this key paid for. The gateway never needs the signer's private key.
 
-Format: `rr_` and base64url of payer (20 bytes), signer's address (20), expiry in Unix time (5) and
-signature (65). A contract account's signature can be longer, and only that account can check it
-(ERC-1271).
+A token is `rr_` followed by these fields in base64url: payer (20 bytes), signer's address (20),
+expiry in Unix time (5) and signature (65). If the signer is a contract, the signature can be
+longer, and only that contract can check it (ERC-1271).
 """
 
 from __future__ import annotations
@@ -38,9 +38,8 @@ _MAX_BYTES: Final = 4_096
 
 @dataclass(frozen=True, slots=True)
 class ReceiptsToken:
-    """Lets its bearer list the receipts of `payer`: all of them if `key` is the payer itself,
-    otherwise those that this session key paid for.
-    """
+    """A token for listing the receipts of `payer`. `key` is the signer's address. If the signer is
+    a session key, the token covers only the receipts that this session key paid for."""
 
     payer: Address
     key: Address
@@ -58,7 +57,7 @@ class ReceiptsToken:
 
     @classmethod
     def parse(cls, text: str) -> ReceiptsToken:
-        """Parse a token, without checking it. Raises BadApiKey, without quoting the text."""
+        """Parse a token without checking its signature. Raises BadApiKey, which omits the token."""
         encoded = text.removeprefix(PREFIX)
         try:
             content = urlsafe_b64decode(encoded + "=" * (-len(encoded) % 4))

@@ -1,18 +1,18 @@
-"""Many batches as columns, and their compressed form: a *block*.
+"""Stores many sample batches column by column, and compresses the columns into a *block*.
 
 A block is self-contained and lossless. It has four separate parts, so that closing an epoch needs
 to read less than half of the block:
 
-- `gpu_ids`: concatenated. A sample names its GPU by the position of its id.
+- `gpu_ids`: the GPUs' ids, concatenated. A sample refers to its GPU by an index into this list.
 - `roots`: the column `samples_root`.
 - `samples`: a Zstandard frame with the columns of `_MEASURED`, each batch's number of runs, and the
   columns of `_RUN` and `_VALUES`.
 - `signatures`: a Zstandard frame with the columns of `_SIGNED`.
 
-A *run* is a series of samples in a batch with the same time and XID, and with consecutive GPUs in
-`gpu_ids`. Most batches are a single run, but a run need not be as long as possible.
+A *run* is a series of samples in one batch that have the same time and XID (GPU error code), and
+whose GPUs are consecutive in `gpu_ids`. Most batches are one run. Splitting a run is allowed.
 
-The lower halves of all energy counters come first, then the upper halves, which compress well.
+Energy counters are stored as all lower 32 bits, then all upper 32 bits, which compress well.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ Columns = dict[str, NDArray[Any]]
 class BatchColumns:
     """Many sample batches, stored column by column.
 
-    A run is a series of samples with the same time and XID and with consecutive GPUs. Its `gpu` is
-    the position of its first GPU in `gpu_ids`.
+    A run is a series of samples with the same time and XID (GPU error code) and consecutive GPUs.
+    In `runs`, the column `gpu` is the index of each run's first GPU in `gpu_ids`.
     """
 
     batches: Columns
@@ -110,8 +110,8 @@ class BatchColumns:
 
     @classmethod
     def from_block(cls, block: Block) -> BatchColumns:
-        """Decode a block. Without signatures, it lacks the columns of `_SIGNED`. Raises
-        zstandard.ZstdError if it is damaged."""
+        """Decode a block. If the block has no `signatures` part, the result lacks the columns in
+        `_SIGNED`. Raises zstandard.ZstdError if the block is damaged."""
         roots = np.frombuffer(block.roots, "V32")
         read = _reader(block.samples)
         headers = {name: read(_HEADER[name], len(roots)) for name in _MEASURED}
@@ -244,7 +244,7 @@ def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> N
 
 
 def _members(sizes: NDArray[Any], is_chosen: NDArray[np.bool_]) -> NDArray[np.intp]:
-    """Return the item indexes of the chosen groups. `sizes` are the consecutive groups' lengths."""
+    """Given items in consecutive groups of these `sizes`, return the chosen groups' indexes."""
     chosen = np.flatnonzero(is_chosen)
     lengths = sizes.take(chosen).astype(np.intp)
     return _ranges(np.cumsum(sizes, dtype=np.intp).take(chosen) - lengths, lengths)

@@ -1,12 +1,12 @@
 """Computes one shard's figures and Merkle root for an epoch, using numpy arrays.
 
-1. Keep the selected batches' samples of the shard's GPUs, in the epoch and the 300 s before it.
-2. For speed, treat the GPUs of each regular node as one GPU (`regular_nodes` defines these nodes).
+1. From the selected batches, keep the shard's samples of the epoch and of the 300 s before it.
+2. For speed, treat all GPUs of a machine as one if they were sampled alike (see `regular_nodes`).
 3. Remove the samples of GPUs that are not admitted.
-4. Order the samples by GPU and time. Of two with the same GPU and time, keep the smaller leaf.
+4. Sort by GPU and time. If two samples tie, keep only the one with the smaller Merkle leaf.
 5. Add up the samples' covered time and energy, as `figures.measure_gpu` does.
-6. Build the tree of `sample_tree`. A reading is one node's samples at one time. If a batch holds
-   exactly one reading, its signed root is reused. Only the other readings are hashed again.
+6. Build the Merkle tree that `sample_tree` defines. It needs a root for each reading: one machine's
+   samples at one time. If a batch is exactly one reading, the batch's signed root is reused.
 
 Times are milliseconds since 300 s before the epoch.
 """
@@ -71,7 +71,7 @@ def close_shard(
         gpus: The shard's GPUs in `epoch`.
         draining_xids: The XIDs (GPU error codes) that count as downtime under the epoch's rules.
         selection: The batches to use; default: all.
-        admitted: The GPUs whose samples count; default: all. The others are down.
+        admitted: The GPUs whose samples count; default: all. Any other GPU counts as down.
     """
     table = np.frombuffer(gpus.packed, _GPU)
     origin_ms = epoch_window_ms(epoch)[0] - LOOKBACK_MS
@@ -121,8 +121,8 @@ def selector(selection: Selection) -> Callable[[Columns], NDArray[np.bool_]]:
 def _used(
     blocks: Sequence[Block], parts: Sequence[BatchColumns], is_used: NDArray[np.bool_]
 ) -> tuple[bytes, list[int]]:
-    """Return the sample roots of the used batches, and the ids of the blocks that were used whole.
-    Batches in those blocks are left out of the roots."""
+    """Identify the used batches, as (sample roots, block ids). A block whose batches were all used
+    is listed by its id. Every other used batch is listed by its sample root."""
     roots, block_ids = [], []
     of_parts = np.split(is_used, np.cumsum([len(part) for part in parts[:-1]], dtype=np.intp))
     for block, part, own in zip([*blocks, None], parts, of_parts, strict=True):
@@ -141,7 +141,7 @@ def _relative(times_ms: NDArray[np.uint64], origin_ms: int) -> NDArray[np.int32]
 
 
 def _key(number: NDArray[Any], at: NDArray[Any]) -> _Integers:
-    """Combine (number, at) pairs into single integers that sort in the same order."""
+    """Pack each (number, at) pair into one integer. The integers sort as the pairs do."""
     key: _Integers = number.astype(np.int64)
     key <<= _TIME_BITS
     key |= at

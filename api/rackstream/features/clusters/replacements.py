@@ -36,9 +36,10 @@ def read(path: Path) -> list[tuple[str, str]]:
 def outstanding(pairs: Sequence[tuple[str, str]], gpus: GpuSet) -> list[tuple[str, str]]:
     """Return the GPU replacements that the manifest does not reflect yet.
 
-    A GPU can be replaced several times, and a repaired GPU can return. So pairs are judged
-    together: the longest prefix of `pairs` that matches the manifest is done. A remaining pair is
-    done if the manifest has only its new GPU, and no other remaining pair names either GPU.
+    A GPU can be replaced several times, and a repaired GPU can return, so a pair cannot be judged
+    alone. First skip the longest prefix of `pairs` whose result agrees with the manifest. Then skip
+    each pair whose old GPU is gone and whose new GPU is listed, unless another remaining pair names
+    one of the two.
     """
 
     def is_listed(uuid: str) -> bool:

@@ -10,8 +10,9 @@ OpenAI's protocol lists only the models' names. Each server reports the rest in 
 | llama.cpp | `/props`: `n_ctx` | `/props`: `total_slots` |
 | Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | - |
 
-Ollama also reports a model's kind and system prompt. For other servers, one-token probe requests
-find the kind and the template's size. Ollama is never probed, because that would load every model.
+Ollama also reports a model's kind (chat or embedding) and system prompt. Other servers are sent
+one-token probe requests, to find the kind and the size of the chat template. Ollama is never
+probed, because that would load every model.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ _TIMEOUT: Final = httpx.Timeout(60.0, connect=5.0)
 _MAX_NUMBER: Final = 1_000_000_000
 
 _OLLAMA_TEMPLATE_TOKENS: Final = 128
-"""Tokens reserved for a system prompt in the template. Measuring it would load the model."""
+"""Tokens allowed for a system prompt in Ollama's chat template. A probe would load the model."""
 
 _TOOL: Final = {"type": "function", "function": {"name": "f", "description": "", "parameters": {}}}
 
@@ -67,7 +68,7 @@ class Report:
 
     Attributes:
         context_tokens: The maximum number of tokens in a prompt and its answer together.
-        trained_tokens: Ollama's upper limit for the context of a model that is not loaded yet.
+        trained_tokens: The longest context that an Ollama model can have. Used until it is loaded.
         preamble_bytes: The size of the system prompt and messages in Ollama's Modelfile.
     """
 
@@ -103,7 +104,8 @@ class ModelServer:
     models: tuple[Model, ...]
 
     def fleet_entry(self, cluster_id: int, gpus: tuple[str, ...] = ()) -> Server:
-        """The server's entry in a fleet file. Each of its models needs a quote there."""
+        """Build this server's entry for a fleet file. The file must also give each model's
+        prices."""
         return Server(
             cluster_id,
             self.url,

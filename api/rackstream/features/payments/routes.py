@@ -55,7 +55,7 @@ routes: Final = Routes(Path(__file__).parent, filters={"finest_dollars": fine_do
 
 
 class BalanceTurns(Turns):
-    """Limits concurrent balance queries, since each reads all of an account's events for keys."""
+    """Limits concurrent balance queries. Each is slow: it reads past events to find API keys."""
 
     def __init__(self) -> None:
         super().__init__(at_a_time=2, waiting=16)
@@ -153,7 +153,7 @@ async def get_revoke_key(request: Request, session: str = "") -> Response:
 async def _session(
     request: Request, key: str, limit_usd6: int, days: int
 ) -> tuple[Address, Address, int, int]:
-    """Return a new session's key, gateway account, limit and expiry, for the site's gateway."""
+    """Return what is needed to authorise a key: (key, gateway's account, limit, expiry)."""
     site = site_of(request)
     gateway = site.find(GatewayReader)
     if gateway is None:

@@ -1,8 +1,8 @@
-"""Plans a purchase that is spread across clusters, from the open offers.
+"""Plans a purchase of shares in several clusters, from the open offers.
 
-Each trade's calldata ends in the purchase's tag, which the contract ignores. A repeated purchase
-finds its earlier trades by that tag, and plans only the remaining trades. This works on any
-machine, and has no time limit.
+Each purchase has a tag. It is appended to each trade's calldata, where the contract ignores it. If
+the same purchase is requested again, the planner finds the earlier trades by that tag, and plans
+only the remaining ones. The tag is on chain, so this works from any machine, at any later time.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ MAX_PREMIUM_PERCENT: Final = 100_000
 OFFERS_A_CLUSTER: Final = 10
 
 _AVOIDED: Final = (Kind.DEFAULT, Kind.AUCTION, Kind.OBJECTION, Kind.FAILED_OFFERING)
-"""Clusters with these notices are skipped: their book value says little about their return."""
+"""A cluster with such a notice is skipped, because its book value is a poor guide to its return."""
 
 _MIN_LIFE_SECONDS: Final = 600
 """Offers that expire sooner than this are skipped, since the buyer needs time to sign."""
@@ -110,7 +110,7 @@ class Proposal:
 
     @property
     def sufficient_cap_percent(self) -> int | None:
-        """The cap per operator needed to spend the whole budget; None if no higher cap helps."""
+        """The cap per operator that would let the whole budget be spent; None if no rise helps."""
         operators = {cluster.operators for cluster in self.takes}
         cap = -(-100 // len(operators)) if operators else 0
         return cap if cap > self.purchase.cap_percent else None
@@ -203,8 +203,8 @@ class PurchasePlanner:
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
         """Plan the remaining trades of a proposal that a page showed, or raise TradeRefused.
 
-        `shown` has the shares to buy, by offer id. `made` is the number of this purchase's trades
-        that preceded the proposal.
+        `shown` maps each offer id of the proposal to the shares to buy. `made` is the number of
+        trades that this purchase had already made when the page showed the proposal.
         """
         client = self._platform.client
         if await client.nonce_of(purchase.buyer, "pending") > await client.nonce_of(purchase.buyer):

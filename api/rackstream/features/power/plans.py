@@ -57,8 +57,8 @@ async def pay_once(
 async def curtail(
     platform: Platform, sender: Address, cluster_id: int, planned: Curtailment
 ) -> Plan:
-    """Plan to announce that GPUs will be off. Zero GPUs withdraws the announcement with the same
-    start. Raises NotAuthorised, NotFound, InvalidInput or Conflict."""
+    """Plan to announce that GPUs will be off. If `planned` has zero GPUs, withdraw the announcement
+    that starts at the same hour. Raises NotAuthorised, NotFound, InvalidInput or Conflict."""
     await _require_operator(platform, sender, cluster_id)
     epochs, gpus = planned.epochs, planned.gpus
     announced = await read_curtailments(platform, cluster_id)

@@ -61,7 +61,6 @@ async def priced_clusters(
 
 
 async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:
-    """Read one cluster and its prices concurrently."""
     cluster, _ = await asyncio.gather(
         reading.cluster(cluster_id), site.get(TradeCache).quotes(reading.block, cluster_id)
     )
@@ -75,8 +74,8 @@ routes: Final = Routes(
 
 @routes.wallet("/order")
 async def get_order(request: Request, address: str, takes: str = "") -> Response:
-    """Return the next transaction of an order. The page sends back the `takes` of the first answer,
-    so that later steps make only the trades that the user reviewed."""
+    """Return the next transaction of an order. The response lists the remaining trades in `takes`.
+    The page sends that list back, so that only trades that the user has reviewed are made."""
     taker, planner = parse_address(address, "address"), _planner(request)
     if takes:
         left = await planner.still_open(parse_takes(takes))
@@ -90,7 +89,7 @@ async def get_order(request: Request, address: str, takes: str = "") -> Response
 
 @routes.wallet("/quote")
 async def get_quote(request: Request, address: str) -> Response:
-    """Return an order's total as the user types it. Holding rules are not checked."""
+    """Return an order's total while the user types. Does not check who may hold the shares."""
     site, order = site_of(request), _order(request)
     reading, trades = await site.get(ChainReader).since(since_block(request)), site.get(TradeCache)
     cluster_id, taker = reading.known(order.cluster_id), parse_address(address, "address")
@@ -156,8 +155,9 @@ async def get_cancel_offer(request: Request, address: str, offer: str = "") -> R
 async def get_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> ShareOffersAnswer:
-    """Returns sell offers, then buy offers. Each side has public, then reserved, then unfunded
-    offers, the best price first. Pages of different blocks can overlap or leave a gap."""
+    """Returns sell offers, then buy offers. On each side, public offers come first, then offers
+    reserved for one account, then unfunded offers. Each group starts with the best price. If two
+    pages are read at different blocks, an offer can be repeated or missed."""
     reading = await site_of(request).get(ChainReader).latest()
     book = await site_of(request).get(TradeCache).offers(reading.block, reading.known(cluster_id))
     offering = await site_of(request).get(OfferingCache).offering(reading, cluster_id)

@@ -57,7 +57,7 @@ _MAX_MESSAGE_CHARS: Final = 2_000
 
 
 class Usage(NamedTuple):
-    """Input and output tokens. `cached` of the input tokens came from the server's cache."""
+    """Token counts. `cached` is the part of `input` that came from the model server's cache."""
 
     input: int
     output: int
@@ -149,10 +149,10 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
 
 
 def request_error(status: int, body: bytes) -> RequestError | None:
-    """Parse a server's error response if the request caused the error; otherwise return None.
+    """Parse a model server's error response. Return None unless the request caused the error.
 
-    Other errors are not for the customer: another server may succeed, and the body may reveal
-    internals of the operator's network.
+    The customer must not see other errors. Another server may still answer the request, and the
+    error's body may reveal details of the operator's network.
     """
     try:
         shape = from_json(body)
@@ -217,10 +217,10 @@ def event_error(event: Mapping[str, Any]) -> int | None:
 
 
 def _message(shape: object) -> tuple[str | None, str | None]:
-    """Extract an error's message and type. Servers put them inside `error`, make the message the
-    value of `error` (TGI), or put them at the top level (SGLang).
+    """Extract an error's message and type from a response.
 
-    FastAPI, which many servers use, has `detail` with a text or a list of invalid fields.
+    Most servers put both inside `error`. TGI makes `error` the message itself. SGLang puts both at
+    the top level. Servers built on FastAPI send `detail`: a text, or a list of invalid fields.
     """
     if not isinstance(shape, Mapping):
         return None, None

@@ -1,8 +1,8 @@
-"""Parses requests of OpenAI's and Anthropic's protocols and prepares them for the upstream.
+"""Parses requests of OpenAI's and Anthropic's protocols, and prepares them for the model server.
 
-Only known fields are forwarded. An unknown one could make the model read or write tokens that are
-not charged. It is ignored, as the model servers do, since official clients add fields with every
-release.
+Unknown fields are not forwarded, because they could make the model read or write tokens that are
+not charged. They do not cause an error either, because official clients add fields with every
+release. Model servers ignore unknown fields too.
 """
 
 from __future__ import annotations
@@ -27,12 +27,11 @@ from rackstream.gateway.inference.responses.response_request import ResponseRequ
 from rackstream.gateway.inference.responses.response_writer import ResponseWriter
 
 MAX_BODY_BYTES: Final = 4 * 1024 * 1024
-"""A body of this size holds a million tokens of text, or 300,000 token ids, the most that OpenAI
-embeds at once.
-"""
+"""The maximum size of a request. It fits a million tokens as text. It also fits 300,000 token ids,
+which is OpenAI's limit for one embeddings request."""
 
 MAX_OUTPUT_TOKENS: Final = 131_072
-"""A higher limit in a request is lowered to this."""
+"""The maximum output tokens of an answer. A request that asks for more gets this limit."""
 
 MAX_ANSWERS: Final = 64
 """The maximum answers to one request: prompts times `n`."""
@@ -113,8 +112,9 @@ _RENDERER_ARGUMENTS: Final = frozenset(
 unbilled messages or replace the template."""
 
 _SPECIAL_TOKENS: Final = ("_token", "_tokens")
-"""Suffixes of further names that `chat_template_kwargs` must not set. Templates repeat `eos_token`
-after each message, so a long text in its place would be billed once but read many times."""
+"""`chat_template_kwargs` must not set names with these suffixes. For example, templates repeat
+`eos_token` after each message. A long text as its value would be billed once but read many
+times."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,7 @@ class InferenceRequest:
     """A parsed request.
 
     Attributes:
-        endpoint: The upstream's endpoint.
+        endpoint: The model server's endpoint to which the request is sent.
         body: The bytes that the customer sent.
         max_tokens: Maximum output of each answer; None if the customer set no limit. It is 0 for
             embeddings, and for a request that only fills the server's cache.
@@ -131,8 +131,8 @@ class InferenceRequest:
         response: The original request, if it was made to the Responses API.
         counted_input: The model server's count of the input tokens; None if no count was requested.
         is_message: Whether the original request was made to Anthropic's Messages API.
-        template_tokens: Tokens that a server may add to the prompt, beyond a usual chat template.
-        ignored_tools: The types of the offered tools that the model does not get.
+        template_tokens: An allowance for servers whose chat template adds more tokens than usual.
+        ignored_tools: The types of the request's tools that are not passed on to the model.
         max_input: The most input tokens that the request can use.
     """
 
@@ -221,7 +221,6 @@ class InferenceRequest:
 
     @property
     def may_have_no_text(self) -> bool:
-        """Whether the request may produce tokens without text."""
         return any(map(self.fields.get, _TEXTLESS))
 
     def answer_format(self, receipt_id: bytes, now: int) -> AnswerFormat:
@@ -242,10 +241,11 @@ class InferenceRequest:
         return Usage(self.max_input, output_tokens * self.answers)
 
     def for_upstream(self, model: str, *, max_tokens: int | None, is_counted: bool) -> bytes:
-        """Build the body to send upstream. `model` is the server's own name for the model.
+        """Build the body for the model server. `model` is that server's own name for the model.
 
-        `max_tokens` is the paid token limit, or None to send no limit. `is_counted` says that the
-        gateway has a tokenizer. Without a tokenizer, the body requests usage in every stream event.
+        `max_tokens` is the output limit that was paid for; None sends no limit. `is_counted` means
+        that the gateway counts tokens itself. If not, the server is asked for usage in every stream
+        event.
         """
         # Some servers reject null and empty values, options for tools without tools, or the default
         # response format, `text`.

@@ -1,10 +1,10 @@
-"""Server-sent events that repeat an API answer after each final block that changes it.
+"""Streams an API answer as server-sent events: one event after each final block that changes it.
 
-Income that grows at the announced rates sends no event, because clients can compute it. An event's
-id is the block's number and a digest of the state. So a client that reconnects with
-`Last-Event-ID`, to any server and at any time, gets the current state only if it has changed.
+Income that merely grows at the rates in the last event causes no event; clients can compute it.
 
-While nothing changes, a comment every HEARTBEAT_SECONDS shows that the connection is alive.
+An event's id consists of the block number and a digest of the state. A client that reconnects sends
+that id as `Last-Event-ID`. Any server can then tell from the digest whether the state has changed,
+and sends it only if so. An idle stream sends a comment every HEARTBEAT_SECONDS, as a sign of life.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _READ_AT_A_TIME: Final = 2
 
 
 class FollowedState(NamedTuple):
-    """The current API answer for an event stream. An event is sent whenever `news` changes."""
+    """A stream's current answer. `news` has the facts in it whose change causes an event."""
 
     answer: BaseModel
     news: object

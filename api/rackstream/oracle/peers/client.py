@@ -36,7 +36,7 @@ from rackstream.types import (
 MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 MAX_CLUSTERS_ASKED: Final = 256
-"""The most clusters per request for batch ids. This keeps the URL below proxies' 8 KiB limit."""
+"""The most clusters in one request. It keeps the URL below the 8 KiB that proxies allow."""
 
 MAX_BATCHES_ASKED: Final = 5_000
 MAX_LINES_BYTES: Final = 32 * 1024 * 1024
@@ -94,7 +94,8 @@ class Peer:
     async def batch_roots(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """Fetch the concatenated sample roots of the batches behind a shard's root."""
+        """Fetch the sample roots of the batches that a shard's root was built from,
+        concatenated."""
         roots = await self._get(f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}")
         if len(roots) % 32:
             raise Malformed("answer", roots, "roots of 32 bytes each")
@@ -103,7 +104,7 @@ class Peer:
     async def proof_ids(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """Fetch the concatenated ids of the chip proofs behind a shard's root."""
+        """Fetch the ids of the GPU attestation proofs used for a shard's root, concatenated."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}/proof-ids"
         ids = await self._get(path, limit=32 * _MAX_PROOFS)
         if len(ids) % 32:
@@ -116,7 +117,7 @@ class Peer:
     async def shard_batches(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, roots: Sequence[Digest]
     ) -> list[bytes]:
-        """Download up to MAX_BATCHES_ASKED batches by sample root. Some may be missing."""
+        """Download up to MAX_BATCHES_ASKED batches by sample root. The peer may return fewer."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/batches"
         return _lines(await self._get(path, limit=MAX_LINES_BYTES, body=b"".join(roots)))
 
@@ -126,12 +127,11 @@ class Peer:
         return _lines(await self._get(path, limit=MAX_LINES_BYTES))
 
     async def manifest_page(self, cluster_id: ClusterId, root: Digest, page: int) -> bytes:
-        """Download a page of a GPU manifest. Earlier releases send the whole manifest."""
+        """Download a page of a GPU manifest. A peer of an older release sends all of it."""
         parameters = {"root": to_hex(root), "page": str(page)}
         return await self._get(f"/v1/clusters/{cluster_id}/gpus", parameters)
 
     async def manifest_difference(self, cluster_id: ClusterId, base: Digest, root: Digest) -> bytes:
-        """Download the changes between the manifests `base` and `root`."""
         parameters = {"base": to_hex(base), "root": to_hex(root)}
         return await self._get(f"/v1/clusters/{cluster_id}/gpus/difference", parameters)
 
@@ -160,7 +160,7 @@ class Peer:
         return await self._reports("claims", reporter_set_id, epoch)
 
     async def proposal(self, root: Digest) -> bytes:
-        """Download the clusters of the proposal with this root, as JSON."""
+        """Download the list of clusters in the proposal that has this root, as JSON."""
         return await self._get(f"/v1/peer/proposals/{to_hex(root)}", limit=MAX_PROPOSAL_BYTES)
 
     async def propose(self, body: bytes) -> Signature:

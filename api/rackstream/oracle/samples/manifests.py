@@ -1,12 +1,12 @@
 """Stores GPU manifests, the lists of the clusters' GPUs.
 
 Anybody can submit a manifest. It is accepted if its Merkle root is the cluster's `gpuSetRoot` on
-chain. A large one comes in pages or as a difference (`domain/telemetry/manifest_pages.py`).
+chain. A large one is sent in pages, or as its changes to a stored manifest (`manifest_pages.py`).
 
-Hours are reported in order, so one lost manifest would block all later reports of its cluster. If
-an hour's manifest is still missing after a week, the hour is therefore reported with no GPUs. A
-reporter that has the manifest refuses to sign such a report. No sample is lost, because no batch is
-accepted without the manifest.
+Hours are reported in order, so one lost manifest would block all later reports of its cluster. To
+prevent that, an hour whose manifest is still missing after a week is reported as having no GPUs.
+This discards no samples, because a reporter accepts none without the manifest. A reporter that does
+have the manifest refuses to sign such a report.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ MAX_MANIFEST_BYTES: Final = 64 * 1024 * 1024
 """The maximum size of a manifest in one request: some 220,000 GPUs."""
 
 LOST_AFTER_SECONDS: Final = 7 * 86_400
-"""The time after an hour's end until its missing manifest is treated as lost."""
+"""If an hour's manifest is still missing this long after the hour's end, it counts as lost."""
 _ASK_AGAIN_SECONDS: Final = 600
 
 
@@ -130,8 +130,8 @@ class Manifests:
         return pages is not None
 
     async def put_difference(self, cluster_id: ClusterId, body: bytes) -> tuple[Digest, int]:
-        """Store a manifest that is sent as a difference from a base manifest. Raises like `put`,
-        and GpuSetUnknown or NotFound if the base is wrong."""
+        """Store a manifest that is sent as its changes to a base manifest. Raises the errors of
+        `put`. Also raises GpuSetUnknown or NotFound if the base is unknown or does not fit."""
         roots = await self.roots(cluster_id)
         difference = await asyncio.to_thread(Difference.parse, body)
         _require_cluster(difference.cluster_id, cluster_id)
@@ -280,11 +280,9 @@ class Manifests:
         return await self._rosters.get((cluster_id, root), load)
 
     async def roots(self, cluster_id: ClusterId) -> list[Digest]:
-        """Return the manifest roots that a cluster needs: the current, the scheduled, and that of
-        the next epoch to report.
-
-        Raises UnknownCluster, Unavailable or ChainError.
-        """
+        """Return the roots of the manifests that a cluster needs: its current and scheduled ones,
+        and the one for the next epoch to report. Raises UnknownCluster, Unavailable or
+        ChainError."""
         roots = [await self.root_at(cluster_id, None)]
         scheduled = await self._watch.registry.scheduled_spec(cluster_id)
         if scheduled is not None:

@@ -69,9 +69,9 @@ class LeaseCustomers:
         )
 
     async def pay(self, reading: MeterReading) -> None:
-        """Let each customer pay its part of all billable time, minus its earlier payments.
+        """Let each customer pay what it still owes for its part of all billable time so far.
 
-        Parts are rounded down, and the last customer pays the rest.
+        Each part is rounded down, except that the last customer pays the remainder.
         """
         due = bill_usd6(reading.billable_gpu_seconds, self.price_usd6)
         parts = [due * part // 100 for part in CUSTOMER_PARTS[:-1]]

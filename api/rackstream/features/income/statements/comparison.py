@@ -1,7 +1,7 @@
-"""Finds the lines of a statement that are already paid, by their references' hashes on chain.
+"""Finds the lines of a statement that are already paid. The chain has their references' hashes.
 
-A line is not paid again if it was paid under another reference. That reference may differ in letter
-case, come from another export, or come from the column that release 0.4.0 used.
+A line also counts as paid if the payment used another reference for it: one in different letter
+case, one from another export, or one from the column that release 0.4.0 read references from.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from rackstream.formatting import SECONDS_A_DAY, price
 
 @dataclass
 class Paid:
-    """The sum of the payments with one reference. `days` is the first payment's period, if it
-    states one. `on_day` is the day of the last payment, if that was looked up."""
+    """The total paid under one reference. `days` is the period that the first payment covers, if
+    known. `on_day` is the day on which the last payment was made; None if it was not looked up."""
 
     usd6: int = 0
     days: range | None = None
@@ -75,9 +75,11 @@ def compare(
     top_up: bool = False,
     new: Collection[str] = (),
 ) -> Comparison:
-    """Compare a statement's lines with past payments. With `top_up`, a line whose amount has grown
-    is due for the difference. References in `new` are never treated as renamed lines. Raises
-    Conflict if several lines match one payment."""
+    """Compare a statement's lines with past payments. Raises Conflict if several match one payment.
+
+    With `top_up`, the difference is due if a paid line's amount has grown. A line whose reference
+    is in `new` is never matched with a payment under another reference.
+    """
 
     def of(reference: str) -> Paid:
         return payments.get(line_id(reference), Paid())
@@ -144,8 +146,8 @@ def _spellings(text: str) -> list[str]:
 
 
 def _was_paid_too_early(line: Line, paid: Paid) -> bool:
-    """Whether a payment predates the line's period, and so must belong to another line. A reference
-    such as "Rent" can recur every month."""
+    """Whether the payment was made before the line's period, and so was for another line. Lines of
+    different months can share a reference, such as "Rent"."""
     if paid.days is None or paid.on_day is None:
         return False
     return max(paid.on_day + 1, paid.days[-1]) < line.days.start

@@ -30,11 +30,11 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
 from rackstream.types import BPS, Address, ClusterId
 
 _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
-"""A default principal is rounded up to this step, so that repeating a command gives the same call
-although the debt has grown."""
+"""If no principal is given, it is computed from the debt and rounded up to a multiple of this. So a
+repeated command builds the same call, although the debt has grown in the meantime."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""A new cluster may borrow beyond its income if the loan has at least this many periods."""
+"""If a loan has at least this many periods, a new cluster's income need not cover its payments."""
 
 
 @dataclass(frozen=True)
@@ -93,10 +93,10 @@ async def _require_lending_agent(platform: Platform, agent: Address, payee: Addr
 async def _compare_with_income(
     platform: Platform, cluster_id: ClusterId, loan: WantedLoan, takes_risk: bool
 ) -> list[str]:
-    """Check that the last 30 days' income covers the payments of all loans; return any warning.
+    """Check that the last 30 days' income covers 30 days of payments on all loans.
 
-    A shortfall raises Conflict. It is only a warning if the signer accepts the risk, if a new
-    cluster takes a long loan, or if a refinancing does not raise the payments.
+    If not, raise Conflict. Return a warning instead in three cases: `takes_risk` is set, a new
+    cluster takes a long loan, or the loan refinances another one without raising the payments.
     """
     reader, block = LoanReader(platform), await platform.client.block()
     reading, since = await reader.read(cluster_id, block), block.time - PERIOD_SECONDS
@@ -134,11 +134,11 @@ async def refinancing(
     outside_agent: bool = False,
     **terms: Any,
 ) -> VehicleCall:
-    """Build the call that opens a spare facility to refinance the loan of this rank.
+    """Build the call that opens a spare facility, whose new loan repays the loan of this rank.
 
-    `terms` are the other fields of WantedLoan. The default principal is the debt, plus its interest
-    until lending ends, rounded up to $1,000. Raises Conflict if the loan cannot be refinanced, and
-    the errors of `opening`.
+    `terms` are the other fields of WantedLoan. By default, the principal is the old debt plus the
+    interest on it until `lend_until`, rounded up to a multiple of $1,000. Raises Conflict if the
+    loan cannot be refinanced. Also raises the errors of `opening`.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     old = await facility_of(vehicle, rank)
@@ -256,8 +256,8 @@ async def winding_up(
 ) -> VehicleCall:
     """Build the call that sells and retires a cluster. `kind` is a `ProceedsKind` number.
 
-    Raises Incoherent if the price would not repay the lenders when the auction or the notice ends.
-    Before release 0.5.0, a lower price is allowed if a loan is in default.
+    Raises Incoherent unless the price covers the debt, with interest until the auction or notice
+    period ends. Before release 0.5.0, a lower price is allowed if a loan is in default.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     debt = (await vehicle.financing(block=NEXT_BLOCK)).debt_usd6

@@ -67,8 +67,8 @@ class LoanReading:
 
     @property
     def late_days(self) -> int:
-        """The whole days by which the loan is late. Interest falls due by the second, so even a
-        sound loan is slightly behind between distributions."""
+        """How late the loan is, in whole days. Less than a day is normal: interest falls due every
+        second, but is paid only when income is distributed."""
         return self.late_seconds // SECONDS_A_DAY
 
 
@@ -97,7 +97,8 @@ class OldRisks:
     """Risks for the lenders of a Vehicle before release 0.4.0.
 
     Attributes:
-        change: A scheduled, non-routine change of the specification. Lending stays open despite it.
+        change: A scheduled, non-routine change of the cluster's specification. Such a Vehicle still
+            takes lenders' deposits while the change is pending.
         lost_agents: The loans whose lenders' agent is a blocked wallet that was not replaced yet.
     """
 
@@ -330,9 +331,9 @@ async def read_all_loans(
 
 @dataclass(frozen=True, slots=True)
 class LentReading:
-    """One lender's position in a loan: its part of the debt, and its repayments. `unbooked_usd6` is
-    income that the loan has not yet divided among all lenders. `claimable_usd6` already includes
-    this lender's part of it."""
+    """One lender's part of a loan's debt and repayments. `unbooked_usd6` is income that the loan
+    has not yet divided among its lenders. This lender's part of that income is already included in
+    `claimable_usd6`."""
 
     cluster_id: ClusterId
     loan: Address

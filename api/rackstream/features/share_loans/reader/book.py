@@ -59,8 +59,8 @@ class LoanHistory:
 
     Attributes:
         offer: The offer that the loan was taken from.
-        collected_at: When money last left the loan wallet; at first, when the loan began.
-        notice_ends_at: The deadline for repaying an open loan that the lender has called; else 0.
+        collected_at: When money last left the loan wallet. If none has, when the loan began.
+        notice_ends_at: The deadline if the lender has demanded repayment of the open loan; else 0.
         asked_until: When the borrower's asking price for the shares expires; 0 without one.
         is_released: Whether shares were released after the loan was repaid.
     """
@@ -122,10 +122,10 @@ class LoanHistory:
 
 @dataclass(slots=True)
 class ShareLoanBook:
-    """All offers and loans, oldest first. `owed_usd6` has the lenders' failed payouts.
+    """All offers and loans, oldest first. `owed_usd6` is owed to lenders whose payout failed.
 
-    The groups are indexes that avoid a search of the history. Open offers and loans are indexed by
-    cluster, and all loans by borrower and by lender.
+    The `Groups` fields are indexes. `standing` has the open offers by cluster, `running` has the
+    open loans by cluster, and `parties` has all loans by borrower and by lender.
     """
 
     offers: dict[bytes, PostedLoanOffer] = field(default_factory=dict)

@@ -1,6 +1,6 @@
 """Converts a request of Anthropic's Messages API into a chat completion.
 
-1. System messages, and content other than text, are converted as in `history`.
+1. System messages and non-text content follow the rules in the module `history`.
 2. A `tool_result` becomes a message with the role `tool`, before the user's text.
 3. Unknown fields and hints such as `cache_control` are ignored: they are not forwarded. An
    unsupported field that would change the answer is rejected, and the error names it.

@@ -1,8 +1,8 @@
 """Converts a chat completion into a message of Anthropic's API, whole or as a stream.
 
-Reasoning, text and tool calls become blocks, in the order in which they begin. The charged usage is
-known only at the end, so a stream has it in `message_delta`. As at Anthropic, `input_tokens`
-excludes cached tokens.
+Reasoning, text and tool calls become content blocks, in the order in which they begin. A stream
+reports the charged usage in its final `message_delta` event, because the usage is not known
+earlier. As in Anthropic's API, `input_tokens` excludes cached tokens.
 """
 
 from __future__ import annotations
@@ -56,11 +56,11 @@ class _Block:
 
 
 class MessageWriter:
-    """Formats an answer as an Anthropic message (see `AnswerFormat`).
+    """Formats an answer as an Anthropic message, whose id contains the receipt id.
 
-    The message's id contains the receipt id. `prefill` is the start of the answer as given by the
-    customer; it is not repeated. A stream's first event shows `input_tokens`, unless the server
-    reports its own count by then. `is_empty` means that the customer wants no output.
+    `prefill` is text that the customer gave as the start of the answer; it is left out of the
+    output. `input_tokens` is the count for a stream's first event, used if the model server has not
+    reported a count yet. `is_empty` means that the customer wants no output. See `AnswerFormat`.
     """
 
     def __init__(

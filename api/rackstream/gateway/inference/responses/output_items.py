@@ -93,7 +93,7 @@ class OutputItem:
         return events
 
     def write(self, text: str) -> list[Fields]:
-        """Add text and return its delta event. A custom tool call has no delta before `end`."""
+        """Add text and return its delta event. For a custom tool call, `end` sends it instead."""
         self._texts.append(text)
         return [] if self.form is CUSTOM_CALL else [self._delta(text)]
 
