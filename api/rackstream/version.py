@@ -14,8 +14,8 @@ _ARCHIVED_COMMIT: Final = "$Format:%ct %H$"
 def full_version() -> str:
     """VERSION with the commit's time and hash, such as `0.4.0+20261227060217.g15b924b51f0c`.
 
-    The suffix lets pip upgrade between commits: pip skips a package whose version is unchanged. If
-    the commit cannot be determined, the suffix is `+unknown`.
+    Without the suffix, pip would not install a newer commit, because its version would be the same.
+    If the commit cannot be determined, the suffix is `+unknown`.
     """
     import time
     from importlib.metadata import distributions

@@ -23,10 +23,10 @@ from rackstream.kit.cli.connection import Connection
 
 
 def load_account(alias: str) -> AccountAPI:
-    """The account with this alias in ape. Raises UnknownAccount.
+    """Load the ape account with this alias. Raises UnknownAccount.
 
-    For an account in its keystore, ape asks at the terminal before each signature, unless the
-    passphrase is in the environment.
+    If the account is in ape's keystore, ape prompts at the terminal before each signature. Setting
+    the passphrase in the environment turns the prompt off.
     """
     account = find_account(alias)
     if account is None:

@@ -42,7 +42,8 @@ def add(
     account: str | None,
     apply_url: str | None,
 ) -> None:
-    """Add or replace a profile, and use it. Commands then refuse a node of any other chain."""
+    """Add or replace a profile, and use it. The profile records the node's chain id, and commands
+    refuse to run if the node later serves another chain."""
     import asyncio
 
     from rackstream.chain.networks import network_name

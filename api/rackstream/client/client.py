@@ -6,9 +6,9 @@
 1. The gateway answers an unpaid request with its terms: chain, contract, gateway and stablecoin.
 2. The client checks that the gateway knows the key, and opens a voucher channel with these terms.
    The terms stay fixed for the client's life.
-3. The key signs vouchers in this process, and is never sent.
+3. The client signs vouchers with the API key. The key itself never leaves this process.
 
-The README explains why the terms need not come from a trusted source.
+False terms cannot harm the payer: the key works for one contract and gateway only (see the README).
 """
 
 from __future__ import annotations
@@ -63,9 +63,9 @@ class Balance:
     """What a client can still spend and has spent, in 10⁻⁶ dollars, as the gateway reports it.
 
     Attributes:
-        available_usd6: The payer's balance that the key can still use, within the key's own limit
-            on chain.
-        spent_usd6: Spent with the key, by any client, since this client's first request.
+        available_usd6: The amount that the key can still spend. Both the payer's balance and the
+            key's on-chain limit cap it.
+        spent_usd6: What all users of the key have spent since this client's first request.
         payer_usd6: The payer's balance; None from gateways before release 0.4.0.
         key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
         refusal: The reason why the key cannot pay; None if it can pay.
@@ -91,7 +91,7 @@ class Client:
         timeout_s: The time to wait for an answer, in seconds.
 
     Raises:
-        BadApiKey: The key is invalid, or is the payer's own, which no limit on chain protects.
+        BadApiKey: The key is invalid, or is the payer's own key, which has no spending limit.
         Malformed, OutOfRange: The URL or the limit is invalid.
     """
 
@@ -264,7 +264,7 @@ class Client:
         return self._http(PayingTransport(self.url, self.channel, self._connections))
 
     def _http(self, transport: httpx.BaseTransport | None = None) -> httpx.Client:
-        """Create an HTTP client that uses the shared connection pool. Do not close it."""
+        """Create an HTTP client. Do not close it, because that would close the shared pool."""
         return httpx.Client(
             transport=transport or self._connections, base_url=self.url, timeout=self._timeout_s
         )

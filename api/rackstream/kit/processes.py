@@ -1,8 +1,7 @@
 """Starts processes, restarts those that die, and stops all of them together.
 
-Each child has its own session, so that Ctrl-C reaches only the supervisor, which stops its children
-in order. If the supervisor itself is killed, Linux terminates the children. Their output goes to
-log files.
+Each child runs in its own session, so Ctrl-C reaches only the supervisor. The supervisor then stops
+the children in order. If the supervisor is killed, Linux terminates them. Children log to files.
 """
 
 from __future__ import annotations
@@ -75,7 +74,7 @@ class Service(Protocol):
 def free_ports(count: int) -> list[int]:
     """Return `count` free ports outside the range that outgoing connections use.
 
-    No port is returned twice, because the first caller's server may not have started yet.
+    A port is never returned twice: it may look free only because its server has not started yet.
     """
     unused = [port for port in _QUIET_PORTS if port not in _given_ports]
     candidates = random.SystemRandom().sample(unused, count + 100)
@@ -250,8 +249,8 @@ class Supervisor:
     def start(self, service: Service) -> None:
         """Start a service and watch it. Raises ProcessFailure.
 
-        Signals are deferred until both steps are done. Otherwise a server that detaches itself
-        could be left running.
+        Signals are deferred meanwhile. A signal between the two steps could leave the service
+        running with nothing to stop it.
         """
         with signals_deferred():
             service.start()
@@ -320,8 +319,8 @@ class Supervisor:
         self._on_event(f"{service.name} is running again")
 
     def close(self) -> None:
-        """Stop all `Program`s at once. Then stop the other services, which the programs need, in
-        reverse order. A service that fails to stop does not keep the others running."""
+        """Stop all `Program`s at once. Then stop the other services in reverse order; they go last
+        because the programs need them. If one service fails to stop, the rest are still stopped."""
         self._closing.set()
         if self._watcher.is_alive():
             self._watcher.join()
@@ -390,8 +389,8 @@ def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[N
 def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
     """Like `asyncio.run`, but a stop signal first cancels `main`, then raises KeyboardInterrupt.
 
-    An interrupt inside the loop's own code could leave a half-started thread, which would keep the
-    process from ending.
+    Raising at once could interrupt the event loop while it starts a thread. That half-started
+    thread would keep the process from exiting.
     """
     loop = asyncio.new_event_loop()
     task = loop.create_task(main)

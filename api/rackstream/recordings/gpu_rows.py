@@ -52,10 +52,11 @@ _CACHED_NUMBERS: Final = 100_000
 
 
 class GpuRows:
-    """Reads a GPU trace's table, and yields (row, time in ms, busy basis points or None, GPU).
+    """Reads the table of a GPU trace. Each item is a row number, a time in milliseconds, the
+    utilisation in basis points (None if the cell has no reading), and the GPU.
 
     Raises:
-        TableRefused: With the row and the violated rule.
+        TableRefused: The table is invalid. The error names the row and the rule that it breaks.
     """
 
     def __init__(self, lines: Iterable[str], layout: Layout) -> None:
@@ -129,8 +130,7 @@ class GpuRows:
 
 
 def _without_derived(names: Mapping[int, str]) -> dict[int, str]:
-    """Keep one column per GPU: its plain value, or else its mean. Drop totals and other
-    statistics."""
+    """Drop columns of totals and statistics. Keep a GPU's mean if it has no plain column."""
     by_gpu: dict[str, list[tuple[int, int]]] = {}
     for index, name in names.items():
         found = _STATISTIC.findall(name)  # "" for each statistic other than a mean

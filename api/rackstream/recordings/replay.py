@@ -107,10 +107,11 @@ class Replay:
         Args:
             trace: The recorded trace.
             power: The model for the energy counters.
-            part, parts: Select this agent's containers; see `Trace.part`.
+            part, parts: This agent's number, and the number of agents. They select which of the
+                trace's containers this agent replays as GPUs (see `Trace.part`).
             anchor_ms: The time of the trace's first sample in Unix milliseconds; None keeps the
                 recorded times.
-            is_repeated: Whether each container starts at the anchor and repeats its series forever.
+            is_repeated: Whether each GPU's samples start at `anchor_ms` and repeat forever.
             is_billable: Whether busy time is billable, as in a cluster that serves customers.
 
         Raises:
@@ -163,8 +164,8 @@ def gpu_set_of_trace(
 ) -> GpuSet:
     """Build the GPU manifest for a replay of `trace`, dividing its GPUs among `agents`.
 
-    A container is in service from its first to its last sample; in a repeated replay, from the
-    anchor on without end.
+    Each recorded container becomes one GPU, which is in service from its first sample to its last.
+    In a repeated replay, every GPU is in service from the replay's start, without an end.
 
     Raises:
         InvalidInput: There are no agents, or more agents than containers.

@@ -1,11 +1,11 @@
 """The services' settings, read from environment variables.
 
-Each service has a module of its name, with one frozen class and its own prefix. Settings that all
-services on a machine share (chain id, clock, RPC URL, oracle, folder of deployments) can also be
-set once with the prefix `RACKSTREAM_`.
+Each service has its own module here, with one frozen class and its own prefix for variables. Some
+settings are the same for all services on a machine: chain id, clock, RPC URL, oracle and folder of
+deployments. These can also be set once, with the prefix `RACKSTREAM_`.
 
-An entry point loads the settings. The module that assembles or checks the service gets the whole
-object; its components get single values.
+An entry point loads the settings. Only the module that assembles or checks a service gets the whole
+settings object. Other components get just the values that they need.
 """
 
 from rackstream.settings.access import AccessSettings

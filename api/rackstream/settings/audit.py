@@ -12,11 +12,11 @@ class AuditSettings(ChainSettings, ArchiveSettings):
     """Recomputes reports, distributions, holders' income and receipts, and compares them with the
     chain.
 
-    Unless variables name a chain, it uses the profile in use, or --profile NAME.
+    If no environment variable names a chain, the audit uses the current profile or --profile NAME.
     """
 
     model_config = variables("RACKSTREAM_AUDIT_")
 
     switch_overs: SwitchOvers = Field(default_factory=dict)
-    """The first epoch of each version of the rules for GPU figures, as `version=epoch` separated by
-    commas. Needed only if the reporters' schedule differs from this release's."""
+    """The epoch from which each version of the rules for GPU figures applies, as comma-separated
+    `version=epoch` pairs. Set it only if the reporters do not use this release's schedule."""

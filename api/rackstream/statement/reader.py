@@ -1,11 +1,11 @@
 """Reads a holder's income statement from the chain.
 
-1. Find the shares that the holder ever had, or whose income was assigned to it.
+1. Find the share tokens that the holder ever held, or from which it was assigned income.
 2. For each one, replay the events that change its income stream or the holder's part of it, and
    note what had been earned at each midnight (`domain/revenue/earned_income.py`). Shares in
    the holder's loan wallets count as the holder's.
 3. Compare the result with the share contract's own figures, to detect a node that lacks old events.
-4. List the payments, with those of loans (`loans.py`, `share_loans.py`), and the trades.
+4. List the trades and the payments, including loan payments (`loans.py`, `share_loans.py`).
 
 All contract state is read as of one block, so no archive node is needed.
 """
@@ -52,8 +52,8 @@ _PARALLEL: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class _HolderWallets:
-    """The wallets whose income in one cluster belongs to the holder: the holder's `own` wallets,
-    and the loan wallets with `collateral`. Both sets include lost wallets that were replaced."""
+    """The wallets whose income in one cluster belongs to the holder. `own` are the holder's
+    wallets, and `collateral` are its loan wallets. Both include lost wallets that were replaced."""
 
     own: set[Address]
     collateral: set[Address]
@@ -142,7 +142,7 @@ class StatementReader(EventReader):
         )
 
     async def _shares_of(self, holder: Address, to: Block) -> list[Share]:
-        """The shares that the holder ever had, or whose income was assigned to it."""
+        """Find the share tokens that the holder ever held, or from which it was assigned income."""
         count = await self._registry.cluster_count(block=to.number)
         clusters = await map_concurrently(
             lambda cluster_id: self._registry.cluster(cluster_id, block=to.number),
@@ -395,7 +395,7 @@ async def _loans_of(
 def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
     """Return the loan wallets, and the lost wallets that they replaced.
 
-    A loan wallet that was itself replaced is omitted: its income is in its successor's statement.
+    A loan wallet that was itself replaced is left out. Its income counts for the replacement.
     """
     lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
     kept = [wallet for wallet in loan_wallets if wallet not in lost]
@@ -403,7 +403,7 @@ def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEven
 
 
 def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
-    """Whether an event affects the income of the wallets in `family`."""
+    """Whether an event affects the income of any wallet in the set `family`."""
     fields = event.fields
     if event.name == "Transfer":
         return not family.isdisjoint((fields["from"], fields["to"])) or NOBODY in (

@@ -1,6 +1,6 @@
 """Reads the index of past events for the web pages and the REST API.
 
-All queries look at a few rows per result, however many events there are.
+Each query reads only a few rows per row that it returns, however large the index is.
 """
 
 from __future__ import annotations
@@ -145,8 +145,8 @@ select owner, balance from (
 class IndexedAccount:
     """A holder's income account and its cluster's income stream, at one point in time.
 
-    `place` is the position of that time in the `seconds` passed to `accounts_at`. `is_own` is false
-    for income that another owner has assigned to the holder.
+    That time is `seconds[place]`, where `seconds` is the argument of `accounts_at`. `is_own` is
+    false for income that another owner has assigned to the holder.
     """
 
     place: int
@@ -179,8 +179,8 @@ class IndexSnapshot:
         return self._families[account]
 
     async def accounts_at(self, account: Address, seconds: Sequence[int]) -> list[IndexedAccount]:
-        """Return an account's state in each of its clusters at the end of each of `seconds`. This
-        includes income assigned to the account, and lost wallets whose income it has received."""
+        """Return an account's state in each of its clusters, just after each Unix time in
+        `seconds`. This includes income assigned to it, and the lost wallets that it replaced."""
         clusters, accounts = await self._family(account)
         if not clusters:
             return []
@@ -250,10 +250,10 @@ class IndexSnapshot:
     async def latest_events(
         self, cluster_id: ClusterId, topics: Sequence[bytes], block: int, among: int
     ) -> list[tuple[int, bytes, bytes, bytes]]:
-        """Return a cluster's recent events with one of these first `topics`, newest first.
+        """Return a cluster's recent events whose first topic is in `topics`, newest first.
 
-        Each is a tuple of time, transaction, topics and data. Only the blocks of the cluster's last
-        `among` events are searched.
+        Each is a tuple of time, transaction, topics and data. `among` limits how far back the
+        search goes: to the blocks that contain the cluster's last `among` events of any kind.
         """
         rows = await self._rows(
             "select mined_at, tx_hash, topics, data from chain_events"

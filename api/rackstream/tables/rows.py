@@ -16,7 +16,7 @@ from rackstream.tables.json_lines import is_json, json_names, json_rows
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
 MAX_EMPTY_ROWS: Final = 1_100_000
-"""The limit of empty rows. It exceeds a full sheet, because spreadsheets may save every row."""
+"""The most empty rows allowed. This exceeds a full sheet, as spreadsheets may save unused rows."""
 
 _TOTALS: Final = frozenset({
     "total", "totals", "grand total", "subtotal", "sum",
@@ -26,7 +26,7 @@ _SUMMARIES: Final = _TOTALS | {"average", "avg", "mean", "min", "max", "minimum"
 
 _SHOWN_VALUES: Final = 5
 _ABSENT: Final = -1
-"""The index of the empty cell that is appended to each row for absent columns."""
+"""The index used for an absent column. It points to an empty cell appended to each row."""
 
 _Meaning = TypeVar("_Meaning")
 
@@ -37,16 +37,16 @@ def is_total(cell: str) -> bool:
 
 
 def header_of(start: Sequence[str], columns: Sequence[Column]) -> Header:
-    """Find the header in a CSV or JSON Lines file's first lines. It may lack some of `columns`."""
+    """Find the header in the first lines of a CSV or JSON Lines file. Columns may be missing."""
     return Header.of(json_names(start), columns) if is_json(start) else Header.find(start, columns)
 
 
 class Rows:
     """Reads a table once, and yields each row's number and its cells for two or more `columns`.
 
-    Row numbers count the file's lines from 1. Titles above the header, a row of units below it,
-    repeated headers, empty rows and rows that the layout filters out are skipped. Columns may be
-    in any order, and the file may have others. The cells of an absent optional column are empty.
+    Row numbers count the file's lines from 1. The reader skips titles above the header, a row of
+    units, repeated headers, empty rows, and rows that the layout filters out. Columns may be in any
+    order, and the file may have others. The cells of an absent optional column are empty.
 
     Raises:
         TableRefused: A column is missing or occurs twice, a row has too many or too few cells, or
@@ -108,7 +108,7 @@ class Rows:
         self._indexes.extend(indexes)
 
     def unit_of(self, key: str, known: Mapping[str, _Meaning]) -> _Meaning:
-        """Look up the column's unit in `known`, whose keys are lower case, with "" for no unit.
+        """Look up the column's unit in `known`. Keys are lower-case units; "" means no unit.
 
         Raises TableRefused if the unit is not in `known`.
         """

@@ -198,7 +198,7 @@ async def get_readyz(request: Request) -> Response:
 
 
 def _chart_of(income: GrowingAmount) -> str:
-    """Draw a chart of the income still to stream, by hour. Empty if there is none."""
+    """Chart the income that is yet to be paid out, by hour. Return "" if there is none."""
     now, end = income.rates[0].since, income.ends_at
     if not income.to_come:
         return ""

@@ -1,8 +1,8 @@
 """Samples live GPUs: reads a meter every few seconds, and creates one sample per interval.
 
-A utilisation reading covers a second or less, so a sample averages all readings in its interval. If
-a GPU cannot be read when a sample is due, that sample is created at the next reading. Until then
-the sample is missing, which counts as downtime. Missing values are never estimated.
+One reading of utilisation covers a second or less, so a sample averages all readings in its
+interval. If a GPU cannot be read when its sample is due, the sample waits for the next successful
+reading. The gap counts as downtime. Missing values are never estimated.
 """
 
 from __future__ import annotations
@@ -151,10 +151,10 @@ class LiveSource:
         Args:
             meter: The meter to read.
             interval_ms: The registered sampling interval.
-            after_ms: Sampling starts after this time. Earlier samples were declared complete.
+            after_ms: Sample only after this time. The agent has declared earlier times complete.
             is_billable: Whether busy time counts as billable.
             only: UUIDs of the GPUs to sample, which must be registered to this agent; default: all.
-            health_folder: Keeps each GPU's faults for the next start.
+            health_folder: The folder in which each GPU's faults are saved across restarts.
         """
         self._meter = meter
         self._interval_ms = interval_ms

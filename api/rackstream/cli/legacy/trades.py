@@ -43,9 +43,9 @@ _ACTIONS: Final = {
 async def trade(run: Run, **given: Any) -> None:
     """List, post, take or cancel offers of a cluster's shares.
 
-    --cluster alone lists offers and trades. Shares and dollars stay in their wallets until an offer
-    is taken, and then move together. If a trade would be refused, the command names the reason and
-    the nearest numbers of shares that would pass, and signs nothing.
+    With only --cluster, it lists offers and trades. Shares and dollars stay in their owners'
+    wallets until an offer is taken. If a trade would be refused, the command signs nothing. It
+    gives the reason, and the nearest numbers of shares that would be accepted.
     """
     action, again = chosen_action(_ACTIONS, given), given["again"]
     if action == "cluster":

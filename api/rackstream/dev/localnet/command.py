@@ -1,7 +1,7 @@
 """`rackstream up` (in a checkout `make up`): runs the whole system on this machine until Ctrl-C.
 
-The first run starts a few hours in the past and catches up. Later runs continue where the last one
-stopped, also after a crash. The hours in between count as downtime.
+The first run sets the chain's clock a few hours back, and then catches up. A later run continues
+from the previous one, even after a crash. The hours between two runs count as downtime.
 """
 
 from __future__ import annotations

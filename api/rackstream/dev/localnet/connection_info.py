@@ -36,7 +36,7 @@ def connection_info(
     hours: int,
     trial: Account,
 ) -> list[tuple[str, str]]:
-    """Write the profile `local`; returns lines of label and value.
+    """Return the (label, value) lines to print. This also writes the profile `local`.
 
     Args:
         hours: Number of hours that were measured before now.
@@ -81,7 +81,7 @@ def connection_info(
 def sale_screen(
     sale: Sale, own: OwnCluster, gateway: GatewayOptions, web_url: str, trial: Account
 ) -> list[tuple[str, str]]:
-    """Describe the sale of a server's models to its owner, as lines of label and value."""
+    """Return (label, value) lines that tell the user what is for sale and how to buy it."""
     key, cluster_url = _key(trial), f"{web_url}/cluster/{own.cluster_id}"
     models = {model.name: model for server in sale.servers for model in server.models}
     names = ", ".join(list(models)[:_SHOWN_MODELS])

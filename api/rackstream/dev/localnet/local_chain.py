@@ -1,7 +1,7 @@
 """A client of the local chain that sends transactions, moves the clock and survives restarts.
 
-After a crash the chain is back at its newest checkpoint. This client keeps all signed transactions
-since then, and first sends the lost ones again, in order. Nonces prevent duplicates.
+A crash resets the chain to its newest checkpoint. So this client keeps every transaction signed
+since that checkpoint, and resends them in order after a restart. Nonces prevent duplicates.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ Answer = TypeVar("Answer")
 
 @dataclass(frozen=True)
 class _Sent:
-    """A transaction that is in no checkpoint yet, with the time of its block."""
+    """A transaction that a crash could still lose. `at` is the time of its block."""
 
     signed: SignedTransaction
     sender: Address
@@ -210,6 +210,5 @@ class LocalChain:
         raise ContractReverted("Unknown", {"transaction": "0x" + receipt.tx_hash.hex()})
 
     async def _next_nonce(self, sender: Address) -> int:
-        """Return the sender's next nonce. The node is asked too, as a user may share the
-        account."""
+        """Return the sender's next nonce. Ask the node, as a user may use the same account."""
         return max(self._nonces.get(sender, 0), await self.client.nonce_of(sender))

@@ -1,8 +1,8 @@
-"""Challenges, and the proofs in which an agent sends its chips' answers.
+"""Proofs that GPU chips exist, and the hourly challenges that the chips answer.
 
-A challenge is a reporter's signature of an epoch. The nonce is a hash of more than a third of the
-reporters' challenges. At least one of those reporters is honest and did not sign early, so nobody
-knew the nonce before the hour began. A proof looks like this:
+A challenge is a reporter's signature of an epoch's number. Chips sign a nonce, which is the hash of
+the challenges of over a third of the reporters. At least one of these reporters is honest and does
+not sign early, so nobody knows the nonce before the hour begins. A proof looks like this:
 
     {"clusterId": 1, "agent": "0x…", "epoch": 480000, "challenges": ["0x…", …],
      "certificates": ["<DER in base64>", …], "signature": "0x…",
@@ -47,8 +47,8 @@ MAX_PROOF_BYTES: Final = 1024 * 1024
 MAX_REPORTS: Final = 64
 
 LATE_EPOCHS: Final = 2
-"""Reporters accept an hour's proofs for only this many hours after it. Without the limit, an
-operator could delay its reports, rent chips briefly, and answer a week of challenges."""
+"""Reporters accept a proof that is at most this many hours late. Without this limit, an operator
+could delay its reports, rent chips briefly, and prove a whole past week with them."""
 
 _MAX_CHALLENGES: Final = 31
 _MAX_CHAIN: Final = 16
@@ -68,7 +68,7 @@ class TooFewChallenges(InvalidInput):
 
 
 def challenge(domain: Eip712Domain, epoch: Epoch) -> TypedMessage:
-    """Build the message that a reporter signs once `epoch` has begun. Pass an `agent_domain`."""
+    """Build the message that reporters sign once `epoch` begins. Pass the agents' `domain`."""
     return TypedMessage(domain, "Challenge", (("epoch", "uint32"),), (epoch,))
 
 
@@ -122,8 +122,9 @@ class Proof:
     def check_challenges(
         self, domain: Eip712Domain, reporter_sets: Iterable[Collection[Address]]
     ) -> None:
-        """Raise TooFewChallenges unless more than a third of a reporter set of that hour signed.
-        Invalid challenges are ignored: otherwise one lying reporter could spoil every proof."""
+        """Raise TooFewChallenges unless over a third of the reporters signed, in any one of the
+        hour's `reporter_sets`. Invalid challenges are ignored, so that one lying reporter cannot
+        spoil every proof."""
         digest, signers = challenge(domain, self.epoch).digest, set[Address]()
         for signature in self.challenges:
             with suppress(BadSignature):

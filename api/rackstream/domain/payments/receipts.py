@@ -1,8 +1,8 @@
 """Receipts: the charge for one request, signed by the gateway.
 
 The receipts of a collection are the leaves of an OpenZeppelin Merkle tree whose root is on chain. A
-leaf is the receipt's EIP-712 struct hash, which hashes sixteen words. An inner node hashes only two
-words, so it cannot pass for a leaf.
+leaf is the receipt's EIP-712 struct hash. Nobody can present an inner node as a leaf, because the
+hashed inputs differ in length: 64 bytes for a node, 512 for a leaf.
 """
 
 from __future__ import annotations
@@ -56,12 +56,12 @@ class Receipt:
         id: Sixteen bytes that the customer receives before the response: random, or a hash of the
             request's x402 payment.
         gateway: The gateway that served the request and signs the receipt.
-        payer, key: The paying account, and its key that signed the voucher; they may be equal.
-        promised_usd6: The cumulative amount of the key's voucher. Zero if the gateway itself signs
-            with the key, which it received as an API key. For an x402 request, the amount paid.
+        payer, key: The paying account, and the key that signed the voucher. They may be equal.
+        promised_usd6: The voucher's cumulative amount, or for x402 the amount paid. It is zero if
+            the customer sent an API key and left the signing of vouchers to the gateway.
         request_hash, answer_hash: SHA-256 of the bodies as the customer sent and received them.
         input_tokens, output_tokens: The metered tokens.
-        price: The price that applied. With cached input tokens, the input price is the average.
+        price: The price that applied. The input price averages cached and uncached tokens.
         charge_usd6: In 10⁻⁶ dollars.
         served_at: The Unix second at which the response ended.
     """

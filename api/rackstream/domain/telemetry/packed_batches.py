@@ -1,7 +1,7 @@
 """The binary form in which reporters store a verified batch: a header, then its samples.
 
-Packed batches can be concatenated. The signed JSON can be rebuilt from one, so its signature stays
-verifiable. Integers are little-endian.
+Packed batches can be concatenated. A packed batch holds enough to rebuild the signed JSON, so the
+signature can still be verified. Integers are little-endian.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A compact list of a cluster's GPUs, without their UUIDs: 72 bytes a GPU.
+"""A compact list of a cluster's GPUs, without their UUIDs. Each GPU takes 72 bytes.
 
-A *node* is the GPUs of one agent. A *shard* is the nodes whose agents' addresses have the same
-first byte.
+Here, a *node* is the set of GPUs that one agent samples. Nodes are grouped into *shards* by the
+first byte of the agent's address.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class Roster:
         )
 
     def former_shards(self, earlier: Roster) -> dict[int, list[int]]:
-        """Map each shard to the other shards from which it has received GPUs since `earlier`."""
+        """Find GPUs that changed shard since `earlier`. Map each new shard to their old shards."""
         left: dict[GpuId, int] = {}
         joined: dict[GpuId, int] = {}
         for shard in range(SHARDS):

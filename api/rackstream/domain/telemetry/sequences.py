@@ -8,7 +8,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 MEMORY_MS: Final = 4 * 3_600_000
-"""How long a gap in the sequence numbers is remembered. No reporter waits longer for a batch."""
+"""How long a missing batch is remembered. No reporter waits longer than this for one."""
 
 _MAX_RUNS: Final = 64
 
@@ -17,15 +17,15 @@ RUN_BYTES: Final = _RUN.size
 
 
 class Progress(NamedTuple):
-    """An agent's progress: all batches up to `sequence`, all samples up to `through_ms`."""
+    """A reporter has an agent's batches up to `sequence`, and so its samples up to `through_ms`."""
 
     sequence: int
     through_ms: int
 
 
 class Run(NamedTuple):
-    """A range of consecutive sequence numbers. `first_through_ms` is the first batch's `throughMs`,
-    and `through_ms` is the maximum over all its batches."""
+    """A range of consecutive batch numbers. Each batch declares a time, `throughMs`, up to which
+    all samples are sent. `first_through_ms` is the first batch's, and `through_ms` the highest."""
 
     first: int
     first_through_ms: int
@@ -50,7 +50,7 @@ class Sequences:
 
     @property
     def through_ms(self) -> int:
-        """The time up to which the agent says it has sent all samples. Batches may be missing."""
+        """The time up to which the agent has sent all samples. Some may not have arrived yet."""
         return max((run.through_ms for run in self.runs), default=0)
 
     def has(self, sequence: int) -> bool | None:
@@ -87,8 +87,8 @@ class Sequences:
     def progress(self, from_ms: int) -> Progress:
         """Return how far the agent's batches are complete, ignoring gaps before `from_ms`.
 
-        Batches can arrive out of order, so a batch's `throughMs` is valid only once all earlier
-        batches have arrived. At least one batch must be stored.
+        Batches can arrive out of order, so a batch's `throughMs` counts only once all earlier
+        batches have arrived. Do not call this before a batch is stored.
         """
         reached = next(
             (run for run, later in pairwise(self.runs) if later.first_through_ms >= from_ms),

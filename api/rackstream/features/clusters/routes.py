@@ -43,9 +43,9 @@ async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> ClusterAns
 async def get_cluster_events(
     request: Request, cluster_id: ClusterIdPath, last_event_id: LastEventId = ""
 ) -> Response:
-    """Streams server-sent events, each with the same data as `/v1/clusters/{id}`. The first comes
-    at once. Another follows each final block that changes the cluster. Amounts that only grow at
-    their known rates cause no event."""
+    """Streams server-sent events, each with the same data as `/v1/clusters/{id}`. The first event
+    is sent at once, and another after each final block that changes the cluster. An amount that
+    merely keeps growing at its stated rate does not count as a change."""
 
     async def read(reading: BlockReader) -> FollowedState:
         cluster = await reading.cluster(cluster_id)

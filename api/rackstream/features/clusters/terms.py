@@ -26,8 +26,8 @@ _THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
 
 @dataclass(frozen=True)
 class Unit:
-    """A unit of measure. `sizes` maps each lower-case spelling to its size in the contract's unit.
-    The empty spelling allows a bare number."""
+    """A unit of measure. `sizes` maps each lower-case spelling to the factor that converts it to
+    the contract's unit. If "" is among the spellings, a number needs no unit."""
 
     sizes: Mapping[str, int | Fraction]
     show: Callable[[int], str]
@@ -86,8 +86,8 @@ HOURS: Final = Unit(
 
 @dataclass(frozen=True)
 class Term:
-    """A numeric setting of a cluster file, named `key` there and `field` in the contract. The
-    contract refuses values outside `limits`. A non-zero value outside `usual` gets a warning."""
+    """A numeric setting. `key` is its name in a cluster file, and `field` in the contract. The
+    contract refuses values outside `limits`. Values outside `usual`, except 0, get a warning."""
 
     key: str
     field: str

@@ -5,7 +5,7 @@
 | book payments | the waterfall has assigned enough to a loan since the last time |
 | apply a loan's holding rules | lending is open, and the new rules' notice period has ended |
 
-The keeper does not claim lenders' money for them: the contract gives lenders no way to opt in.
+The keeper does not claim money on behalf of lenders, because lenders have no way to consent to it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from rackstream.types import BPS, ClusterId
 _log = structlog.get_logger(__name__)
 
 LATE_SECONDS: Final = PERIOD_SECONDS
-"""The keeper warns about a loan this late. Shorter delays are normal if income comes monthly."""
+"""The keeper warns once a loan is this far overdue. Monthly income causes shorter delays."""
 
 
 class LoanTasks(TaskFinder):

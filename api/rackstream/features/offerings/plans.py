@@ -1,4 +1,4 @@
-"""Plans the transactions that move an offering's money: into the escrow, to the supplier, back."""
+"""Plans an offering's payments: into the escrow, to the supplier, and back to investors."""
 
 from __future__ import annotations
 
@@ -48,8 +48,8 @@ async def subscribe(
 ) -> Plan:
     """Plan to subscribe to whole shares for `investor`, by default the sender.
 
-    With `in_all`, `shares` includes earlier subscriptions. Holding rules are checked before the
-    sender's balance.
+    If `in_all` is true, `shares` is the wanted total, including earlier subscriptions. A broken
+    holding rule is reported before a lack of money.
     """
     offering, investor = await _known(platform, cluster_id), investor or sender
     before = (await offering.subscription_of(cluster_id, investor, block=NEXT_BLOCK)).shares
@@ -111,8 +111,8 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Raise TransactionRefused if the maximum holding per investor is below the `left` unsold
-    shares. The error then names the tighter of these two limits."""
+    """Raise TransactionRefused if an investor may hold fewer shares than are unsold (`left`). For
+    an order that is too large, this makes the error name the tighter of the two limits."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -153,8 +153,8 @@ async def refund(
 async def refund_all(
     platform: Platform, sender: Address, cluster_id: int, pay_lost_wallet: bool = False
 ) -> Plan:
-    """Plan all due refunds. A frozen investor's failed refund does not stop the others. A lost
-    wallet is frozen instead of refunded, unless `pay_lost_wallet` is set."""
+    """Plan all due refunds. If one fails, as for a frozen investor, the others still go ahead. Lost
+    wallets are frozen instead of refunded, unless `pay_lost_wallet` is set."""
     offering = await _known(platform, cluster_id)
 
     async def step_for(investor: Address) -> Step | None:
@@ -218,9 +218,9 @@ async def evaluate_test(
 ) -> Plan:
     """Plan to evaluate an acceptance test that has ended. The plan is empty while the test runs.
 
-    A failing test gets another day to pass, because a recorded failure restarts the test. If a test
-    has passed but the delivery is not recorded yet, the plan records the delivery instead. Raises
-    Conflict while the supplier is being replaced.
+    Recording a failure restarts the test, so a failing test is left running for another day, in
+    which it may still pass. If a test has passed and the delivery is not recorded yet, the plan
+    only records the delivery. Raises Conflict while the supplier is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):
@@ -253,7 +253,7 @@ async def pay_supplier(
 
 
 async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd6: int) -> Plan:
-    """Plan to pay back into the escrow money that the supplier has received."""
+    """Plan to return money to the escrow, at most the amount that the supplier has received."""
     totals = (await read_offering(platform, cluster_id)).totals
     if usd6 > (kept := totals.released_usd6 - totals.returned_usd6):
         raise ContractReverted("Offering_ReturnOutOfRange", {"amountUsd6": usd6, "limit": kept})

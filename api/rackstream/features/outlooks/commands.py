@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 @click.option("--rent-change", metavar="PERCENT", help="Per year, such as -15%. Gives one case.")
 @click.option("--resale", metavar="DOLLARS", help="Price of a GPU at its end of life. Default: 0.")
 async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
-    """Show what $1,000 returns if rents stay flat, or fall by 10 % or 20 % a year.
+    """Show the return on $1,000 if rents stay flat, or fall by 10 % or 20 % a year.
 
-    A live cluster's outlook is based on its last 30 days. Before that, it is based on the issuer's
-    forecast. --json adds the cash flow of each month.
+    For a live cluster, the outlook is based on its last 30 days. For one that is not live yet, it
+    is based on the issuer's forecast. --json adds the cash flow of each month.
     """
     from rackstream.features.income.reader import newest_block
     from rackstream.features.income.sources import PayerReader

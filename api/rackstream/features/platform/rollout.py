@@ -4,8 +4,8 @@
 2. In one transaction, restrict functions to their roles, and grant the roles to their holders.
 3. Hand the Authority over to its admin. A deployer that is not the admin keeps no role.
 
-Each plan follows from the record and the chain. An interrupted run can therefore be repeated.
-Repeating a complete run sends nothing.
+The plan contains only what is still missing in the record or on chain. So an interrupted run can be
+repeated, and repeating a complete run sends nothing.
 """
 
 from __future__ import annotations
@@ -81,8 +81,8 @@ def require_test_network(chain_id: int, advice: str) -> None:
 
 
 async def choose_stablecoin(platform: Platform, named: Address | None, test_dollar: bool) -> None:
-    """Validate the chosen stablecoin and set it in the deployment record. If the record names no
-    stablecoin, `deploy` creates a test dollar. Raises DeploymentError for a forbidden choice."""
+    """Validate the user's choice of stablecoin, and put it in the deployment record. If there is
+    none, `deploy` later creates a test dollar. Raises DeploymentError for a forbidden choice."""
     deployment, chain_id = platform.deployment, platform.chain_id
     recorded = deployment.stablecoin
     if named is not None:
@@ -181,9 +181,9 @@ async def has_roles(platform: Platform) -> bool:
 
 
 async def notice_for_offering(platform: Platform, registrar: Address) -> Step | None:
-    """Build the step that makes the registrar give notice before replacing an issuer.
+    """Build the step that requires the registrar to give notice before it replaces an issuer.
 
-    An older platform needs this step before its Offering is deployed. Otherwise the registrar could
+    Run this step on an older platform before deploying its Offering. Otherwise the registrar could
     replace a Vehicle before investors can react. Returns None if the step is not needed.
     """
     if OFFERING not in missing_contracts(platform) or not await has_roles(platform):

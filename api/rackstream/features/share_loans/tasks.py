@@ -7,7 +7,7 @@
 | release the shares | the loan is repaid, and its shares are not released yet |
 | pay a lender | the stablecoin refused an earlier payment to the lender, and would now accept it |
 
-Anybody can create many loans, so these tasks leave half of the keeper's gas budget to other tasks.
+Anybody can create many loans, so these tasks stop once half of the daily gas budget is spent.
 """
 
 from __future__ import annotations

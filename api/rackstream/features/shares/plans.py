@@ -32,7 +32,7 @@ from rackstream.formatting import SECONDS_A_DAY, counted, shares, utc
 from rackstream.types import UINT64_MAX, Address, Signature
 
 MAX_LOCK_DAY: Final = 2**16 - 1
-"""The last day, counted from 1970, until which the contract can lock shares: in 2149."""
+"""The latest end of a lock-up that the contract can store, in days since 1970. It is in 2149."""
 
 OrderAction = Literal["confirm", "cancel", "execute"]
 
@@ -89,10 +89,10 @@ async def revoke(
 async def issue(
     platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
 ) -> Plan:
-    """Plan to issue the shares that each wallet still lacks of its allocation.
+    """Plan to issue shares until each wallet has received its allocation.
 
-    Allocations are totals, so a list can be reused, even with more wallets or higher numbers.
-    Raises Conflict if a wallet has received more than its allocation: issues cannot be undone.
+    Allocations are totals, so the same list can be used again, even with more wallets or higher
+    numbers. Raises Conflict if a wallet already got more, since issued shares cannot be recalled.
     """
     issued = await reader.read_issued(platform, cluster_id)
     missing: dict[Address, int] = {}
@@ -160,10 +160,10 @@ def _limit(name: str, value: int | None, default: int, maximum: int) -> int:
 async def set_limits(
     platform: Platform, issuer: Address, cluster_id: int, change: LimitChange
 ) -> Plan:
-    """Plan to change holding limits. Tighter ones need notice once shares are issued.
+    """Plan to change holding limits. Once shares are issued, tighter limits need a notice period.
 
-    Scheduled limits that the change does not mention stay scheduled. Their notice may start again,
-    because the contract has only one schedule for all limits, and one for all countries.
+    Changes that are already scheduled are kept, but their notice period may restart. The reason is
+    that the contract stores only one pending set of limits, and one pending set of countries.
     """
     identity, share = platform.identity, await platform.share(cluster_id)
     rules = await reader.read_rules(platform, cluster_id)
@@ -225,7 +225,8 @@ async def pledge(
     until: int | None = None,
     assignment: tuple[int, Address] | None = None,
 ) -> Plan:
-    """Plan to pledge `amount` more shares. `assignment` (shares, payee) redirects their income."""
+    """Plan to pledge `amount` more shares. `assignment` is a number of shares and a payee, who then
+    receives the income of that many pledged shares."""
     share = await platform.share(cluster_id)
     text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
     if until is None:
@@ -282,7 +283,7 @@ async def freeze(
     amount: int,
     reference: bytes,
 ) -> Plan:
-    """Plan to raise a wallet's frozen shares to `amount`. WHOLE also freezes their income."""
+    """Plan to freeze `amount` shares in total. If `amount` is WHOLE, income is frozen too."""
     text = f"Freeze {messages.describe_frozen(amount)} of {wallet} in cluster {cluster_id}."
     plan = await _enforce(platform, "freeze", cluster_id, wallet, amount, reference, text=text)
     return replace(plan, terms=["The freeze expires unless the trustee confirms it in time."])
@@ -357,7 +358,7 @@ async def act_on_order(
 
 
 async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
-    """Return a step that confirms the shares' freeze, if it would expire before the order."""
+    """Return a step that confirms the freeze, if it would expire before the order is due."""
     enforcement, arguments = platform.contract("Enforcement"), (order.cluster_id, order.owner)
     held = await enforcement.read("freezeOf", *arguments)
     is_expiring = held.confirmedAmount < order.amount <= held.amount

@@ -1,7 +1,7 @@
-"""Assigns partitions to processes, so that all processes have about the same load.
+"""Assigns partitions of payers to processes, so that all processes have about the same load.
 
-A partition's load is its recent request count; with few requests, all count equally. A process
-above the mean load releases partitions. Each free partition goes to the least loaded process.
+A partition's load is its number of recent requests. With little traffic, all partitions count as
+equal. Processes above the mean load release partitions, which go to the least loaded processes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ HALF_LIFE_SECONDS: Final = 30.0
 """A request's weight halves after this time."""
 
 _MIN_REQUESTS: Final = 1_000
-"""Below this many recent requests (about 23 a second), moving a partition is not worth it."""
+"""With fewer recent requests in total (about 23 a second), differences in load are ignored."""
 
 # A process's load may exceed the mean by this share, or by this many standard deviations.
 _TOLERATED_SHARE: Final = 0.04
@@ -63,7 +63,7 @@ class Balance:
         )
 
     def to_release(self, process: int, movable: Callable[[], Iterable[int]]) -> set[int]:
-        """Choose `movable` partitions to release. The process's load stays at or above the mean."""
+        """Choose partitions to release from `movable`, without taking the load below the mean."""
         excess, chosen = self._work[process] - self._mean, set[int]()
         if excess < max(self._tolerated, 1):
             return chosen

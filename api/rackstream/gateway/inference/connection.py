@@ -11,9 +11,9 @@ from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 
 
 class WhileConnected:
-    """Cancels a `with` block when `disconnected` completes, or after MAX_ANSWER_SECONDS. Entering
-    returns a function that tells whether the time is up. On exit, `disconnected` is cancelled if it
-    is a coroutine, but not if it is a future.
+    """Cancels a `with` block when `disconnected` completes, or after MAX_ANSWER_SECONDS. The value
+    of the `with` is a function that returns whether that time has run out. When the block ends, a
+    coroutine passed as `disconnected` is cancelled; a future is left running.
 
     Raises:
         ClientDisconnected: The client has closed the connection.

@@ -1,12 +1,12 @@
 """Counts a request's tokens, and caps the usage that the model server reports.
 
-The customer does not pay for tokens above the cap. The cap is the tokenizer's count of the text or,
-without a tokenizer, one token per byte. It also allows for the chat template and for the markup of
-tool calls. The operator can declare a larger template.
+The customer does not pay for tokens above the cap. The cap is the number of tokens in the text,
+plus an allowance for the chat template and the markup of tool calls. Without a tokenizer, each byte
+counts as a token. The operator can raise the template's allowance.
 
-The server may report no usage, for example if a stream ends early. The tokens are then counted with
-the tokenizer, or else estimated lower than any tokenizer would count. If the server counted the
-prompt before the request was sent, that count is used for the input.
+The server may report no usage, for example if a stream ends early. The gateway then counts with the
+tokenizer. Without one, it uses an estimate that is below any tokenizer's count. If the server
+counted the prompt in advance, that count is used for the input.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Prompt(NamedTuple):
 
     Attributes:
         texts: Texts that the model reads.
-        ids: The number of token ids.
+        ids: The number of input tokens that were given as ids instead of text.
         messages: The number of messages or prompts.
         answers: The number of answers to each prompt.
         context: Texts that the model may read, depending on the server: tools, schemas, options.
@@ -121,8 +121,8 @@ class _Choice:
         return calls * TOOL_CALL_TOKENS + self.has_reasoning * _REASONING_TOKENS + end
 
     def so_far(self) -> int:
-        """Estimate the tokens so far, quickly. The estimate is close with a tokenizer, and low
-        without. Each streamed piece has at least one token."""
+        """Quickly estimate the tokens so far. Without a tokenizer the estimate is low, but at least
+        one token for each streamed piece."""
         if self.count is not None:
             return self.counted
         return max(self.pieces, self.chars // _CHARS_PER_TOKEN)
@@ -138,9 +138,9 @@ class Meter:
     """Counts the billable tokens of one answer, whole or streamed.
 
     The result never exceeds `max_usage`, which the payment covers. `counted_input` is the server's
-    own count of the prompt, if known. `template_tokens` is the size of the server's chat template,
-    as declared by the operator. Set `may_have_no_text` if the request can produce tokens without
-    text. The length of the text then does not cap the output tokens, unless there is a tokenizer.
+    own count of the prompt, if known. `template_tokens` is the size that the operator declared for
+    the chat template. Without a tokenizer, the text's length normally caps the output tokens. Set
+    `may_have_no_text` to lift that cap for requests that can produce tokens without text.
     """
 
     __slots__ = (
@@ -251,8 +251,8 @@ class Meter:
         return choice
 
     def _report(self, usage: Usage, choices: list[_Choice]) -> None:
-        """Set the combined usage of these choices. Zero means unknown: Ollama reports zeros until
-        its last event."""
+        """Record the usage that the server reported for these choices together. Zeros are ignored,
+        because Ollama reports zeros until its last event."""
         first, *others = choices or [self._choice(0)]
         if usage.input:
             self._inputs |= {choice.prompt: 0 for choice in others}

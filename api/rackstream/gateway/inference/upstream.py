@@ -4,8 +4,9 @@
 fails, is busy, or does not have the model. `UpstreamAnswered` means that the request itself is
 invalid, so no other server is tried.
 
-llama.cpp and Ollama answer 500 to many invalid requests. After a 500, the client sends a valid
-probe, then repeats the request. If only the probe succeeds, the request counts as invalid.
+A 500 is ambiguous, because llama.cpp and Ollama also use it for invalid requests. So the gateway
+sends a request known to be valid, then repeats the original. If only the original fails, it is
+invalid.
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ class UpstreamAnswered(RackstreamError):
 
 
 class _Refused(UpstreamUnavailable):
-    """An error response from a model server. `suspected` is set if the request may be at fault."""
+    """A model server's error response. `suspected` is set if the request may have caused it."""
 
     def __init__(self, status: int, body: bytes) -> None:
         super().__init__(f"the model's server reported an error ({status})")
@@ -84,9 +85,9 @@ class _Refused(UpstreamUnavailable):
 class Upstream:
     """One model server and its current state.
 
-    `slots` is how many requests it can serve at once. `gpu_ids` is empty if its GPUs are unknown.
-    `active_at` is the event loop's time of its last output. `round_trip_ms` is its fastest response
-    to a query without inference, and estimates the network latency.
+    `slots` is how many requests the server can serve at once. `gpu_ids` is empty if its GPUs are
+    unknown. `active_at` is when it last sent output, on the event loop's clock. `round_trip_ms`
+    estimates the network latency: it is the fastest response time of a query without inference.
     """
 
     url: str
@@ -124,7 +125,7 @@ class Upstream:
         self.unavailable_until = now + pause
 
     def refused(self, status: int, now: float) -> None:
-        """Record an error response. A busy server is avoided briefly, without growing backoff."""
+        """Record an error response. If it says "busy", avoid the server for a short, fixed time."""
         if status in _BUSY:
             self.unavailable_until = max(self.unavailable_until, now + _MIN_RETRY_SECONDS)
         elif status != _NO_MODEL and now >= self.unavailable_until:
@@ -165,10 +166,10 @@ class Answer:
         return bytes(parts)
 
     async def begin_stream(self, idle_seconds: float) -> None:
-        """Wait for the first event. From then on the server may be silent for `idle_seconds`.
+        """Wait for the stream's first event. `idle_seconds` is the timeout between later events.
 
-        Some servers send the headers at once and a refusal as the first event. Raises the errors of
-        `Upstreams.post`, or UpstreamFault.
+        Some servers send successful headers at once, and then refuse the request in the first
+        event. Raises the errors of `Upstreams.post`, or UpstreamFault.
         """
         self._next_events = self._read_events()
         self._first_event = await anext(self._next_events, None)
@@ -250,8 +251,9 @@ class Upstreams:
     ) -> Answer:
         """Send a request and wait for the response headers, and for a stream's first event.
 
-        Only streams have a timeout here, because a server sends any other answer only when it is
-        complete. `probe` returns the path and body of a request that every working server accepts.
+        Only streams have a timeout here. Without streaming, a server sends no headers until the
+        whole answer is ready. `probe` returns the path and body of a request that every working
+        server accepts.
 
         Raises:
             UpstreamUnavailable: Another server may succeed.
@@ -371,8 +373,8 @@ def _refusal(status: int, body: bytes) -> UpstreamAnswered | _Refused:
 
 @asynccontextmanager
 async def _while_active(upstream: Upstream, seconds: float) -> AsyncIterator[None]:
-    """Raise TimeoutError once the server has sent no output for any request for `seconds`. While
-    the server answers others, a request may wait longer in the server's queue."""
+    """Raise TimeoutError if the server sends nothing, for any request, for `seconds`. Output for
+    other requests resets the timer, because this request may just be queued behind them."""
     clock = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 

@@ -175,7 +175,6 @@ async def _fleet(
 
 
 async def _on_chain_of(setup: Setup, client: ChainClient, fleet: Fleet) -> AsyncIterator[Finding]:
-    """Check the fleet's on-chain state."""
     try:
         now = await chain.now(setup.settings, client)
         for findings in (

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 Action = Callable[..., Awaitable[None]]
 
 READ_NOTICES: Final = "rackstream.read_notices"
-"""The key of `read_notices` in click's `ctx.meta`. ape already uses `ctx.obj`."""
+"""The key of `read_notices` in click's `ctx.meta`. The usual place, `ctx.obj`, is taken by ape."""
 
 SHELL_VARIABLES: Final = "rackstream.shell_variables"
 """The key in click's `ctx.meta` for the environment variables that the user's shell had set."""
@@ -37,7 +37,7 @@ SETTINGS: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 1
 
 
 class PlainCommand(click.Command):
-    """Reports expected errors in one message, with exit status 1. Others keep their traceback."""
+    """Shows an expected error as one message and exits with 1. Other errors show a traceback."""
 
     def invoke(self, ctx: click.Context) -> Any:
         from rackstream.kit.cli.failures import reported

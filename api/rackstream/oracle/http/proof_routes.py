@@ -156,9 +156,9 @@ async def get_unproven(
     epoch: EpochPath,
     shard: Annotated[int | None, Query(ge=0, lt=SHARDS)] = None,
 ) -> UnprovenGpus:
-    """Lists the GPUs without a valid proof at this reporter. More proofs can arrive until the hour
-    is reported. For a cluster of over 4,096 GPUs, pass `shard`: the first byte of agents'
-    addresses."""
+    """Lists the GPUs for which this reporter has no valid proof. Proofs can still arrive until the
+    hour is reported. Clusters of over 4,096 GPUs are listed one `shard` at a time. A GPU's shard is
+    the first byte of its agent's address."""
     reporter, hour = reporter_of(request), (ClusterId(cluster_id), Epoch(epoch))
     if epoch > (now := reporter.current_epoch()):
         raise InTheFuture("the epoch's start", epoch * EPOCH_MS, now * EPOCH_MS)
@@ -248,8 +248,9 @@ async def get_proof(
 async def get_proof_ids(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """Returns the 32-byte ids of the proofs behind a shard's root. They include older proofs that
-    decide between competing claims to a chip. The response is empty for an unknown root."""
+    """Returns the 32-byte ids of the proofs from which a shard's root was computed. If several GPUs
+    claim one chip, the older proofs that decide the claim are included. The response is empty for
+    an unknown root."""
     found = await reporter_of(request).closed_shards.part(
         "proof_ids", ClusterId(cluster_id), Epoch(epoch), shard, parse_digest(root, "root")
     )
@@ -266,9 +267,9 @@ async def get_proof_ids(
 async def get_shard_proofs(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """Returns a shard's signed proofs, an empty line, and its signed batches, one per line. They
-    are served together, because another reporter may reach the same root from other proofs and
-    batches."""
+    """Returns a shard's signed proofs, an empty line, and its signed batches, one per line. Both
+    come in one response so that they match. Another reporter may have computed the same root from
+    different proofs and batches."""
     batches = await get_shard_batches(request, epoch, cluster_id, shard, root)
     ids = (await get_proof_ids(request, epoch, cluster_id, shard, root)).body
     bodies = await reporter_of(request).proofs.bodies(split_roots(bytes(ids)))

@@ -164,8 +164,8 @@ class Metrics(SendingMetrics):
     def waiting(
         self, epochs: Mapping[int, int], held: Mapping[int, int], overdue: Mapping[int, int]
     ) -> None:
-        """Set each cluster's pending epochs, and remove clusters without any. `overdue` excludes
-        disputed epochs."""
+        """Set the gauges of pending, disputed (`held`) and overdue epochs, by cluster. Clusters
+        that are not listed are removed. A disputed epoch does not count as overdue."""
         _replace(self._waiting, epochs)
         _replace(self._held, held)
         _replace(self._overdue, overdue)

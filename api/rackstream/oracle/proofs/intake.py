@@ -1,11 +1,11 @@
-"""Hands out challenges, and verifies, stores and acknowledges proofs. The checks of a proof:
+"""Hands out challenges, and verifies and stores proofs. A proof must pass these checks:
 
 1. A proof has at most 1 MiB and 64 reports, and the agent that it names signed it.
-2. Its hour has begun, and is measured and attested in its cluster.
+2. Its hour has begun, and its cluster is measured and requires attestation in that hour.
 3. It has reports of GPUs that are in service and assigned to its agent. Other reports are ignored.
 4. If the proof is already stored, the earlier answer is returned.
 5. Its hour is not reported yet, and ended less than two hours ago.
-6. None of its GPUs is in eight proofs of this hour already.
+6. Each of its GPUs has fewer than eight proofs stored for this hour.
 7. More than a third of the hour's reporters signed its challenges.
 
 Each report is then verified separately. Proofs from a peer skip 5 and 6, which the peer checked.
@@ -44,10 +44,10 @@ from rackstream.store.samples.proofs import ProofStore
 from rackstream.types import ClusterId, Epoch, Signature
 
 MAX_PROOFS_OF_GPU: Final = 8
-"""The limit per GPU and hour. It leaves room for the seven attempts of a failing agent."""
+"""The most proofs accepted per GPU and hour. An agent that keeps failing sends seven."""
 
 MAX_WAITING: Final = 256
-"""The maximum proofs from agents that wait for an answer."""
+"""The most proofs from agents that may be waiting for verification at one time."""
 
 # The maximum proofs in progress. More would starve samples and reports of database connections.
 _PARALLEL: Final = 4
@@ -60,7 +60,7 @@ _Result = TypeVar("_Result")
 
 
 class Runner(Protocol):
-    """Runs a pure function off the event loop: in a process if `gpus` is large, else a thread."""
+    """Runs a pure function in a thread, or in a process if it covers many GPUs (`gpus`)."""
 
     async def run(
         self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
@@ -68,7 +68,7 @@ class Runner(Protocol):
 
 
 class Need(NamedTuple):
-    """Whether a cluster needs proofs for an hour, and how long agents may stagger sending them."""
+    """Whether a cluster needs proofs for an hour. Agents spread their proofs over `spread_ms`."""
 
     is_needed: bool
     spread_ms: int
@@ -188,8 +188,8 @@ class ProofIntake:
 def _examine(
     body: bytes, own: Proof, family: str, domain: Eip712Domain, certified: Mapping[bytes, Chip]
 ) -> tuple[list[Verdict], dict[bytes, Chip], bytes]:
-    """Verify the reports in `own`, the part of the proof that covers the agent's GPUs. Return the
-    verdicts, the newly certified chips, and the whole proof as one compressed line."""
+    """Verify the reports in `own`, which is the proof reduced to its agent's own GPUs. Return the
+    verdicts, the newly certified chips, and the whole proof as a compressed line of JSON."""
     import zstandard
 
     is_line = body.isascii() and body.splitlines() == [body]

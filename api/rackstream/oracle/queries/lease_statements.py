@@ -2,8 +2,8 @@
 
 1. A statement begins with the lease's first unsettled hour. It ends before the first hour that is
    not final, or whose samples this reporter does not have.
-2. An hour is measured from the batches behind its report on chain, for all leases of the cluster at
-   once (`rackstream.domain.leases.delivery`).
+2. Each hour is measured from the same sample batches as its on-chain report. All leases of a
+   cluster are measured at once (`rackstream.domain.leases.delivery`).
 3. `run` measures each hour when it becomes final, so that a request only adds up numbers.
 
 Statements need not be stored: the same hours always give the same statement, and the contract
@@ -115,8 +115,8 @@ class LeaseStatements:
                     break
 
     async def _book(self) -> tuple[LeaseBook, Epoch]:
-        """Read the leases at the newest block, and return them with that block's epoch. Lease data
-        for earlier epochs no longer changes."""
+        """Read the leases at the newest block, and return them with that block's epoch. No later
+        transaction can change what was leased before that epoch."""
         async with self._reading:
             block = self.watch.snapshot.block
             book = await self.watch.once_per_block("leases", lambda: self.reader.book(block.number))

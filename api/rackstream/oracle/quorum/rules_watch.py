@@ -1,7 +1,7 @@
 """Finds peers that use another version of the rules, now or after a planned switch-over.
 
-Every 15 seconds it requests each peer's schedule (`rules` at `/readyz`). It compares the epoch
-being reported and all later ones. A difference is logged, and stays in the metrics until resolved.
+Every 15 seconds, the reporter compares each peer's schedule (`rules` at `/readyz`) with its own,
+from the epoch being reported onwards. A difference is logged, and stays in the metrics until fixed.
 """
 
 from __future__ import annotations

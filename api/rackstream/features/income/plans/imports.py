@@ -1,7 +1,7 @@
 """Plans the payments for the lines of an income statement.
 
-The contract does not reject a repeated reference. Two rules prevent double payments: only one
-account imports for a cluster, and each payment is bound to a nonce.
+The contract would accept the same line twice, so two rules here prevent double payments. Only one
+account may import a cluster's statements, and each payment's transaction nonce is fixed in advance.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ async def plan_import(
 ) -> Plan:
     """Plan one payment for each line. Raises InsufficientFunds.
 
-    Read the sender's next `nonce` before reading past payments. A concurrent import then causes a
-    nonce conflict instead of a double payment.
+    The caller must read the sender's next `nonce` first, and the past payments afterwards. If
+    another import runs at the same time, the nonces then collide and no line is paid twice.
     """
     if not due:
         return Plan(note="nothing sent: the statement has no new line")

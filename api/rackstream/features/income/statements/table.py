@@ -1,8 +1,9 @@
 """Turns the rows of a table into the lines of an income statement.
 
-1. `entries.py` classifies each row. A dated total row is recognised by its sum.
+1. `entries.py` classifies each row. A total row that has a date is recognised by its amount, which
+   is the sum of the rows above.
 2. An income row counts as the amount that the customer has paid, less tax, fees and refunds.
-3. A row that takes money back is deducted from the line that it names, and from no other.
+3. A refund or other outgoing row is deducted only from the income line that it refers to.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ _MONEY: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpa
 """Matches the headings of columns that may hold a deduction, such as a fee or tax."""
 
 _REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IGNORECASE)
-"""Matches outgoing rows that may refund a line, as opposed to debits and general fees."""
+"""Matches outgoing rows that may be refunds. Other outgoing rows are debits or general fees."""
 
 
 @dataclass(frozen=True)
@@ -51,9 +52,9 @@ class Choices:
     """The user's settings for facts that a table leaves open.
 
     Attributes:
-        days: The length of a row's period, if the row has none. The period ends on the row's date.
-        verdicts: Maps a cell's lower-case text to whether rows with that cell are income.
-        adds_instalments: Whether rows with one reference are parts of one line.
+        days: How many days, ending on its date, a row covers if it states no period.
+        verdicts: Whether rows that contain a cell's text count as income, by lower-case text.
+        adds_instalments: Whether to add up rows that have the same reference.
     """
 
     days: int = 1
@@ -86,8 +87,8 @@ class TableReader:
         self.summary.notes += ["The amounts are in cents."] if is_in_cents else []
 
     def _is_used(self, key: str) -> bool:
-        """Whether a column affects the result. Balance, fee and tax columns do so only if the
-        amount has not had them deducted already."""
+        """Whether a column affects the result. A column of unpaid balances, fees or tax is ignored
+        if the amount column is already net of it."""
         rows, amount = self._rows, self._rows.place("amount")
         if key not in ("paid", "open", "fee", "tax") or key in rows.layout.columns:
             return key != "former"
@@ -204,8 +205,8 @@ class TableReader:
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
-        """Raise TableRefused for a row of unknown kind, unless all incoming rows are of one
-        kind."""
+        """Raise TableRefused for a row of unknown kind. If all incoming rows name the same kind,
+        they count as income instead."""
         incoming = [entry for entry in found if entry.kind in (Kind.INCOME, Kind.UNKNOWN)]
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
         for entry in incoming:

@@ -2,12 +2,12 @@
 
 1. Take the `Rented` events of the last 30 days. `OfferPosted` events give model and region.
 2. Weight each lease by its GPUs times its hours, less any hours cut off by an early end.
-3. Leave a lease out if its lessee or holder posted the offer, or is a declared related party of the
-   cluster.
-4. With at least 5 leases by 3 lessees, the index is the lowest price at or below which half of the
-   GPU-hours were rented.
-5. There is no index unless the leases at or below that price cost at least $100 in total. The same
-   minimum applies to the leases at or above that price.
+3. Leave out self-dealing: the lessee, or the lease's current holder, posted the offer or is a
+   declared related party of the cluster.
+4. The index is the lowest price at or below which half of the GPU-hours were rented. It needs at
+   least 5 leases, from at least 3 lessees.
+5. It also needs at least $100 of rent in total at or below that price, and at least $100 at or
+   above that price. Otherwise there is no index.
 """
 
 from __future__ import annotations

@@ -52,8 +52,8 @@ _PARALLEL: Final = 32
 @dataclass(frozen=True, slots=True)
 class OfferingReading:
     """A cluster's offering at a block. `test_ends_with` is the last epoch of the running acceptance
-    test, 0 before the cluster is live. `has_vote` is false for a Vehicle before release 0.4.0.
-    """
+    test, or 0 before the cluster is live. `has_vote` says whether the holders can vote. It is false
+    before contract release 0.4.0."""
 
     cluster_id: ClusterId
     state: OfferingState
@@ -97,8 +97,8 @@ class OfferingReader:
             self._subscriptions = FollowedEvents(self.contract, ["SharesSubscribed"], start)
 
     async def offered(self, block: int, closes_after: int = 0) -> list[ClusterId]:
-        """List the ids of clusters with an offering that closes after the Unix time `closes_after`.
-        By default, that is all offerings, past ones too."""
+        """List the ids of all clusters that have or had an offering. With `closes_after`, list only
+        those whose offering closes after that Unix time."""
         return (
             sorted(
                 ClusterId(event.fields["clusterId"])
