@@ -95,8 +95,8 @@ class SystemAudit:
         """Audit these clusters; default: all.
 
         Raises:
-            UnknownCluster: There is no such cluster. Unavailable, ChainError: The node fails before
-                any check has started.
+            UnknownCluster: There is no such cluster.
+            Unavailable, ChainError: The node fails before any check has started.
         """
         to = await self._platform.client.block()
         count = await self._platform.registry.cluster_count(block=to.number)
