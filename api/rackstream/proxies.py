@@ -1,4 +1,4 @@
-"""The environment's proxies and certificate authorities, which all connections use alike."""
+"""Makes all connections use the proxies and certificate authorities that the environment names."""
 
 from __future__ import annotations
 
@@ -49,8 +49,8 @@ def require_http_proxies() -> None:
 
 
 def share_authorities() -> None:
-    """Make all libraries trust the same CAs: those in SSL_CERT_FILE, or else the system's. Each
-    library reads a different environment variable, so this sets those that are unset."""
+    """Make all libraries trust the same certificate authorities: those in SSL_CERT_FILE, or else
+    the system's. Each library reads its own environment variable, so set each one that is unset."""
     names = "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE"
     system = None if os.environ.get("SSL_CERT_DIR") else ssl.get_default_verify_paths().cafile
     if file := next(filter(None, map(os.environ.get, names[:2])), system):
@@ -61,7 +61,7 @@ def share_authorities() -> None:
 def exempt_loopback() -> None:
     """Add the loopback hosts to `no_proxy`, for this process and its children.
 
-    A proxy cannot reach this machine's services, but libraries bypass it only for listed hosts.
+    Otherwise libraries would send local requests to the proxy, which cannot reach this machine.
     """
     if not getproxies_environment():
         return

@@ -39,8 +39,8 @@ class Model(BaseModel):
 
     @classmethod
     def from_record(cls, *records: object, **others: object) -> Self:
-        """Build a model from the records' attributes, taking each from the first record that has
-        it. `others` adds or replaces fields. Integers and bytes are converted for string fields."""
+        """Build a model, taking each field from the first record that has such an attribute.
+        Keywords override the records. For a string field, integers and bytes become text."""
         values = {}
         for name, field in cls.model_fields.items():
             value = others[name] if name in others else _attribute(records, name)
@@ -60,7 +60,7 @@ def _is_text(annotation: object) -> bool:
 
 
 class AnswerBlock(Model):
-    """The final block to which all figures of an answer belong."""
+    """The final block at which all figures in the response were read."""
 
     number: int
     hash: Hash

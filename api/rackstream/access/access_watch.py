@@ -1,4 +1,4 @@
-"""Watches a cluster's leases, and tells the hook who may access this machine."""
+"""Watches a cluster's leases, and has the operator's hook program grant or revoke access."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ _log = structlog.get_logger(__name__)
 
 
 class AccessWatch:
-    """Polls the leases. It waits for block confirmations, because closing a lease deletes the
-    lessee's files and cannot be undone."""
+    """Polls the leases, using only confirmed blocks. A reorganisation must not end a lease by
+    mistake, because ending one deletes the lessee's files for good."""
 
     def __init__(
         self,
@@ -47,8 +47,8 @@ class AccessWatch:
         self._block = hook.block
 
     async def poll(self, now: int) -> None:
-        """Read the leases and update access for the Unix time `now`. If the node is unreachable,
-        known leases still begin and end on time."""
+        """Read the leases, and update access as of the Unix time `now`. If the chain is
+        unreachable, the leases that were read earlier still begin and end on time."""
         try:
             await self._read()
         except (Unavailable, ChainError) as error:

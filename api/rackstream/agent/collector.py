@@ -1,4 +1,4 @@
-"""Gets the chips' answers to a nonce: from NVIDIA's `nvattest`, or from simulated chips."""
+"""Has GPU chips sign a nonce. It uses NVIDIA's tool `nvattest`, or simulated chips."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from rackstream.recordings.simulated_chips import simulated_evidence
 _log = structlog.get_logger(__name__)
 
 Collector = Callable[[bytes, Mapping[str, str]], Awaitable[list[Evidence]]]
-"""Takes a nonce and a map from chip id (PDI) to GPU name, and returns the chips' evidence. The
-result may include other GPUs. Raises SourceUnavailable."""
+"""A function that has chips sign a nonce. Its second argument maps the wanted chips' ids (PDIs) to
+GPU names. It may return evidence of other chips too. Raises SourceUnavailable."""
 
 DEADLINE_SECONDS: Final = 60.0
 _MAX_OUTPUT_BYTES: Final = 64 * 1024 * 1024

@@ -11,9 +11,9 @@
   "abi": [{…}, {…}]}}
 ```
 
-- `constructor`: the source of each constructor argument: another contract, or one of `deployer`,
-  `treasury`, `stablecoin`. Other words name the arguments of a contract that is deployed for a
-  cluster, such as a share's `symbol`.
+- `constructor`: what to pass for each constructor argument. An entry is another contract's name, or
+  `deployer`, `treasury` or `stablecoin`. Contracts that are deployed per cluster also have entries
+  for that cluster's own values, such as a share's `symbol`.
 - `restricted`: the role that the Authority requires for each restricted function.
 - `role`: the role that the contract itself holds.
 
@@ -39,7 +39,7 @@ DIRECTORY: Final = Path(__file__).with_name("releases")
 DIGESTS: Final = "SHA256SUMS"
 
 UNRELEASED: Final = "unreleased"
-"""The release name in the records of contracts that belong to no finished release."""
+"""The release name that a deployment record gives to a contract that is in no finished release."""
 
 _NAME: Final = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+(?:[-+.][0-9A-Za-z]+)*\Z")
 
@@ -113,7 +113,7 @@ def load(name: str) -> Release:
 
 
 def save(release: Release, name: str | None = None) -> Path:
-    """Write the release in development; `name` starts a new one. Returns the file's path.
+    """Save the release that is in development, and return its path. Pass `name` to start one.
 
     Raises ConfigurationError if this would change a finished release or leave two in development.
     """

@@ -13,12 +13,12 @@ from typing import Any, Final, Literal
 from rackstream.types import Address
 
 NEXT_BLOCK: Final = "pending"
-"""Plans are checked against the pending block. On a quiet chain the newest block can be old, so it
-can miss that an attestation or a lock-up has expired."""
+"""Plans are checked against the pending block. On a quiet chain, the newest mined block can be so
+old that an attestation or a lock-up which has since expired still looks valid in it."""
 
 SENDING_SECONDS: Final = 120
-"""The time allowed for reviewing, signing and mining a plan. If a planner chooses a start hour,
-that hour must still be valid after this time."""
+"""The time that a user may take to review and sign a plan, plus the time to mine it. A planner that
+picks a start hour must pick one that is still valid this much later."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Step:
     """Added to the gas limit, because the step can need more gas by the time it is mined."""
 
     wei: int = 0
-    """The amount of the chain's coin to send. Only commands send coins."""
+    """The amount of the chain's coin to send. Only CLI commands support this."""
 
     nonce: int | None = None
     """The transaction's fixed nonce, if any. The step fails if the account has already used it."""
@@ -69,7 +69,7 @@ class Plan:
     """The reason why there are no steps."""
 
     done_before: str | None = None
-    """Set if the account has already done this action, so that the steps would repeat it."""
+    """A sentence that warns the user, if the account has already done this action once."""
 
     later: Sequence[str] = ()
     """Describes further steps that can be built only after `steps` are mined."""
@@ -81,7 +81,7 @@ class Plan:
     """The clusters that the steps put money into. Their notices are shown with the terms."""
 
     party: Party | None = None
-    """The role that the signer takes, such as lender. Its protections are shown with the terms."""
+    """The signer's role, such as lender. The terms then list how that role is protected."""
 
     summary: Summary | None = None
     """If set, the review shows the summary first and collapses all terms except warnings."""

@@ -36,7 +36,7 @@ class Platform:
     raises DeploymentMissing.
 
     `directory` is the folder of the deployment record, or None if the record is read-only.
-    `current` returns the newest contract release.
+    `current` is a function that returns the newest contract release.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class Platform:
         return DeployedReleases(self.deployment, self._current, self._allows_unreleased)
 
     def own_directory(self) -> Path:
-        """Return the deployment record's folder. Raises ConfigurationError if it is a download."""
+        """Return the record's folder. Raises ConfigurationError if the record came from a URL."""
         if self._directory is None:
             raise ConfigurationError(
                 "this command writes to the deployment record, so it needs the record's own folder,"
@@ -68,7 +68,7 @@ class Platform:
         return self._directory
 
     def record_path(self) -> Path:
-        """Return the deployment record's path. Raises ConfigurationError if it is a download."""
+        """Return the record's path. Raises ConfigurationError if the record came from a URL."""
         return path_of(self.own_directory(), self.chain_id)
 
     def creation(
@@ -84,7 +84,7 @@ class Platform:
         return self.deployment.chain_id
 
     def contract(self, name: str, address: Address | None = None) -> Contract:
-        """A contract by its name in Solidity: the recorded one, or the one at `address`."""
+        """Return a contract by its Solidity name. `address` defaults to the deployment record's."""
         return Contract(self.client, address or self.deployment.address_of(name), name)
 
     def get(self, wrapper: type[_Wrapper]) -> _Wrapper:
@@ -124,7 +124,7 @@ class Platform:
         return Stablecoin(self.client, self.deployment.stablecoin_address())
 
     async def now(self) -> int:
-        """Return the next block's timestamp. On a quiet chain, the newest block is old."""
+        """Return the pending block's time, since on a quiet chain the newest block can be old."""
         pending = await self.client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
         return int(pending["timestamp"], 16) if pending else (await self.client.block()).time
 

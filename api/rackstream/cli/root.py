@@ -1,4 +1,4 @@
-"""The command `rackstream`. It imports a noun or service only when that is called."""
+"""The command `rackstream`. Each subcommand is imported only when it is run."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 class _Entry(NamedTuple):
     """A lazily imported command. `target` is `module:name` of a click command, or of a `main` that
-    reads `sys.argv`. `extra` is what `pip install rackstream[…]` needs for it."""
+    reads `sys.argv`. If `extra` is set, the command needs `pip install rackstream[extra]`."""
 
     target: str
     extra: str | None = None

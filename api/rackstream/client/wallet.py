@@ -49,7 +49,7 @@ class Wallet:
         return await self._stablecoin.balance_of(self.address)
 
     async def now(self) -> int:
-        """The newest block's time, which deadlines and expiries refer to."""
+        """The newest block's time. Compute deadlines and expiry times from it."""
         return (await self._client.block()).time
 
     # -- deposits ---------------------------------------------------------------------------------
@@ -101,8 +101,8 @@ class Wallet:
     # -- session keys -----------------------------------------------------------------------------
 
     async def authorise(self, key: Address, limit_usd6: int, expires_at: int) -> Receipt:
-        """Authorise a session key until `expires_at`. The limit includes the key's past
-        spending."""
+        """Authorise a session key until `expires_at`. `limit_usd6` caps the key's total spending,
+        including what it has already spent."""
         key = parse_address(key, "key")
         return await self._act("authorise", key, self._terms.gateway, limit_usd6, expires_at)
 
@@ -150,7 +150,7 @@ class Wallet:
         return await self._act("requestWithdrawal", amount_usd6)
 
     async def withdraw(self) -> Receipt:
-        """Withdraw the announced amount. Raises ContractReverted if it is not due."""
+        """Carry out the requested withdrawal. Raises ContractReverted if it is not due."""
         return await self._act("withdraw")
 
     # -- transactions -----------------------------------------------------------------------------

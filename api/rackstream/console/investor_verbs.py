@@ -1,8 +1,8 @@
 """The console's commands ("verbs"), which wrap the library for interactive use.
 
-A verb prints its result. Read-only verbs also return it as plain data (`results.py`). Expected
-errors are printed without a traceback, and the verb returns None. Each verb verifies the deployment
-record again, so that it never shows data of a deployment that is gone.
+A verb prints its result. Read-only verbs also return it as plain data (`results.py`). On an
+expected error, a verb prints a message without a traceback, and returns None. The chain may be
+reset while the console is open, so each verb first checks the deployment record against it.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from rackstream.library.runner import Runner
 from rackstream.redaction import host_of
 
 _EXAMPLES: dict[str, str] = {}
-"""An example of each verb by its name, in the order of `help()`."""
+"""Maps each verb's name to an example call. `help()` lists the verbs in this order."""
 
 _ALWAYS_ASK: Final = ("buy", "sell", "subscribe", "lend", "borrow", "repay", "rent")
 """Verbs that ask for confirmation even in a script. The others ask only at a terminal."""
@@ -117,16 +117,16 @@ class InvestorConsole:
     def buy(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
-        """Buy from the best offers. `amount` is in shares, or like '$500'. `price=` posts an
-        offer."""
+        """Buy from the best offers. `amount` is a number of shares, or dollars such as '$500'. With
+        `price`, post your own offer instead."""
         return self._signing(who).buy(cluster_id, **_shares_or_dollars(amount), **options)
 
     @_verb("sell(1, 100)")
     def sell(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
-        """Sell to the best offers. `amount` is in shares, or like '$500'. `price=` posts an
-        offer."""
+        """Sell to the best offers. `amount` is a number of shares, or dollars such as '$500'. With
+        `price`, post your own offer instead."""
         return self._signing(who).sell(cluster_id, **_shares_or_dollars(amount), **options)
 
     @_verb("subscribe(3, 100)")
@@ -165,8 +165,8 @@ class InvestorConsole:
     def claim(self, who: object = None, sender: object = None, *, yes: bool = True) -> None:
         """Pay an account all its claimable income, proceeds, loan payments and refunds.
 
-        `sender` sends the transaction and pays the gas. The default is the account itself if ape
-        has it, or else TEST::0 on a local chain. With `yes=False`, you are asked to confirm first.
+        `sender` pays the gas. By default that is the account itself, if ape has its key. Otherwise,
+        on a local chain, it is TEST::0. Pass `yes=False` to be asked for confirmation.
         """
         who = self._or_me(who)
         owner = address_of(who)
@@ -197,7 +197,7 @@ class InvestorConsole:
 
     @_verb("sweep(1)")
     def sweep(self, cluster_id: ClusterName, who: object = None) -> Order:
-        """Forward a cluster's stuck payments to it. Anybody can do this."""
+        """Forward stuck payments to the cluster that they are meant for. Anybody can do this."""
         return self._order(who, payments.sweep, cluster_id=cluster_id)
 
     @_verb("uptime(1)")
@@ -413,7 +413,7 @@ class InvestorConsole:
         return self._runner(account_of(self._or_me(who))).order(verb, **values)
 
     def _as_verb(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
-        """Wrap a verb: send its order, return its result as plain data, and print its errors."""
+        """Wrap a method as a verb, which sends orders, returns plain data, and prints errors."""
         has_own_yes = "yes" in inspect.signature(method).parameters
 
         @wraps(method)

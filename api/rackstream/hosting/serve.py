@@ -1,8 +1,8 @@
 """`rackstream serve`: runs and supervises the services in `rackstream.toml`.
 
-Each service is the process that `rackstream NAME` starts, with the file's settings as its
-environment variables. The services share one PostgreSQL server. `serve` restarts dead services,
-refills their gas, rotates their logs and keys when due, and prints changes in their status.
+Each service runs as its own `rackstream NAME` process, and gets the file's settings as environment
+variables. The services share one PostgreSQL server. `serve` restarts dead services, refills their
+gas, and rotates their logs and keys when due. It prints a message when a service's status changes.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def serve(config: Config, say: Say) -> None:
 
 
 def _agent_set_up(config: Config) -> tuple[object, ...]:
-    """Return a snapshot of the agent's settings and key. The agent restarts when it changes."""
+    """Snapshot the agent's settings and key. `serve` restarts the agent if the snapshot changes."""
     files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
     settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
     return repr(settings), *(file.exists() and file.read_bytes() for file in files)
@@ -84,7 +84,7 @@ def _agent_set_up(config: Config) -> tuple[object, ...]:
 
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Stop all services but the agent during the block. `serve` then reloads `rackstream.toml`."""
+    """Pause all services but the agent in a `with` block. Afterwards, `serve` reloads its file."""
     with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
         yield
 
@@ -101,10 +101,10 @@ def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
 
 
 def systemd_unit(config: Config) -> str:
-    """Return a systemd unit that runs `serve` as this user. systemd signals only `serve`, which
-    stops its services in order.
+    """Return a systemd unit that runs `serve` as this user. On stop, systemd signals only `serve`,
+    so that `serve` can stop the services in the right order.
 
-    The services' environment variables can be secret, so they are saved in a private file.
+    Environment variables can hold secrets, so they go into a private file and not into the unit.
     """
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)
@@ -180,7 +180,7 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
     submitted: set[bytes] = set()
 
     def tell(findings: list[Finding]) -> None:
-        """Print the findings of each subject whose problems have changed."""
+        """Group the findings by subject, and print a group only if its problems have changed."""
         for subject in dict.fromkeys(finding.subject for finding in findings):
             own = [finding for finding in findings if finding.subject == subject]
             now = {finding.remedy for finding in own if finding.remedy}

@@ -16,7 +16,7 @@ from rackstream.errors import Busy, ChainError, Unavailable, reason_of
 _log = structlog.get_logger("rackstream.web")
 
 BLOCKS_KEPT: Final = 4
-"""The default size of a cache with one result for each block."""
+"""The default size of a cache that holds one result per block."""
 
 ENTRIES_KEPT: Final = 1_000
 """The usual size of a cache with results for single clusters or accounts."""
@@ -94,7 +94,7 @@ def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
 class RecentCache(Generic[_Key, _Read]):
     """Caches slow results, and refreshes them in the background once they are `seconds` old.
 
-    Callers get the old result meanwhile, unless it is more than ten times that old.
+    During a refresh, callers get the old result. They wait only if it is 10 × `seconds` old.
     """
 
     def __init__(self, read: Callable[[_Key], Awaitable[_Read]], seconds: float, size: int) -> None:
@@ -128,8 +128,8 @@ class RecentCache(Generic[_Key, _Read]):
 
 
 async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) -> _Read | None:
-    """Await an optional `part` of a web page. Returns None if it fails or takes over `seconds`, so
-    that the rest of the page is still shown."""
+    """Await the data for an optional part of a web page. On failure or after `seconds`, log the
+    name `part` and return None, so that the rest of the page is still shown."""
     try:
         async with asyncio.timeout(seconds):
             return await reading

@@ -26,7 +26,7 @@ REPORTERS_SECONDS: Final = 600
 """How long a keeper waits for the reporters to do a task before it does the task itself."""
 
 _MAX_DUE: Final = 32
-"""The maximum number of a finder's tasks simulated before each transaction. The rest wait."""
+"""Before each transaction, the keeper simulates at most this many of a finder's tasks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,18 +34,18 @@ class Task:
     """A transaction that the keeper should send."""
 
     purpose: str
-    """The task's id. Retries keep it, and a task that becomes due again gets a new id.
+    """The task's id, of at most 96 characters. A retry keeps the id.
 
-    It has at most 96 characters. The part before the first `/` names the task in metrics.
+    Work that becomes due again needs a new id. Metrics use the part before the first `/`.
     """
 
     step: Step
 
     after_seconds: int = 0
-    """The time that the keeper waits, so that others can do the task first."""
+    """How long the keeper waits before it sends the task, so that others can do it first."""
 
     can_wait: bool = False
-    """Low priority: the task is sent only while at least half of the daily budget is left."""
+    """If true, the task is sent only while at least half of the daily gas budget is left."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +92,7 @@ class TaskFinder:
     """The pause between two searches, by the chain's clock."""
 
     LOOP: ClassVar[str] = "search"
-    """The background loop that runs `search`. Finders in the same loop take turns."""
+    """The name of the loop that runs `search`. Finders with the same name run one at a time."""
 
     def __init__(self, context: TaskContext) -> None:
         self.context = context

@@ -16,7 +16,7 @@ from rackstream.library.calls import Call
 from rackstream.library.results import with_integers
 
 VALID_SECONDS: Final = 600
-"""An order is refused after this time, because its prices and warnings may be out of date."""
+"""An order can be sent for this long. After that, its prices and warnings may be out of date."""
 
 
 class NewTerms(Conflict):
@@ -39,11 +39,11 @@ class Outcome:
 
 
 class Order:
-    """Transactions that are checked but not sent until `send`. Print it to review its terms.
+    """Checked transactions that wait for you to call `send`. Print the order to review it.
 
     Attributes:
         terms: Prices, deadlines and risks that the signer must see.
-        warnings: The terms that are risks, the gravest first.
+        warnings: Those terms that describe a risk, the most serious first.
         transactions: The steps in their order; none if there is nothing to do.
     """
 
@@ -69,7 +69,7 @@ class Order:
 
     @property
     def sent(self) -> Sequence[str]:
-        """The hashes of the transactions that were mined, also if `send` raised an error."""
+        """The hashes of the transactions mined so far. Use this even after `send` has failed."""
         return [step["txHash"] for step in self._call.run.steps]
 
     def send(self) -> Outcome:

@@ -30,7 +30,7 @@ _Value = TypeVar("_Value")
 class Runner:
     """Runs CLI commands on one connection, and verifies the deployment record only once.
 
-    Each command gets its own chain client. A `cluster_id` argument can be a share's symbol.
+    Each command gets its own chain client. For `cluster_id`, callers may pass a share's symbol.
     """
 
     def __init__(self, connection: Connection, output: Console | None = None) -> None:
@@ -71,8 +71,8 @@ class Runner:
 
 
 def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any]:
-    """Parse Python arguments with a command's own CLI parser, so that amounts are in dollars.
-    `options` are named like the flags. The cluster is not parsed here."""
+    """Parse Python arguments with a command's own CLI parser, so that both accept the same values.
+    For example, amounts are in dollars. `options` are the flags. `cluster_id` is skipped."""
     words, flags = [], {parameter.name: parameter.opts[0] for parameter in verb.own}
     for name, given in options.items():
         flag = flags.get(name, f"--{name.replace('_', '-')}")
@@ -86,7 +86,7 @@ def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any
 
 
 def _text(value: object) -> str:
-    """Convert a value to command-line text. Raises Malformed for a float that has lost digits."""
+    """Convert a value to command-line text. Raises Malformed for an inexact float amount."""
     if isinstance(value, float):
         parse_amount(abs(value), "amount")
     return str(getattr(value, "address", value))

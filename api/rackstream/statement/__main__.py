@@ -1,7 +1,7 @@
 """`rackstream statement`: writes what a holder earned in a year, and what was paid out.
 
-Exit status: 0 done, 1 the chain cannot be read or the holder is unknown, 2 invalid settings or
-arguments.
+The exit status is 0 on success, and 2 for invalid settings or arguments. It is 1 if the chain
+cannot be read or the holder is unknown.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ class DatabaseOfAnother(ConfigurationError):
 
 
 class DatabaseReadOnly(StoreUnavailable):
-    """The server is read-only. Services wait, because that is temporary during a failover."""
+    """The database server is read-only. Services retry, since a failover can cause this."""
 
     def __init__(self) -> None:
         super().__init__(

@@ -41,8 +41,8 @@ _WRITE_OFF = text(
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """A channel's uncollected charges for one cluster and model, in 10⁻⁶ dollars. The last three
-    fields describe the whole channel: its highest voucher and total spending."""
+    """A channel's uncollected charges for one cluster and model, in 10⁻⁶ dollars. `promised_usd6`
+    and `signature` are of the channel's highest voucher, and `spent_usd6` is its total spending."""
 
     payer: Address
     key: Address
@@ -80,8 +80,7 @@ class Collection:
 
     @property
     def is_lost(self) -> bool:
-        """Whether this is a placeholder for an on-chain batch that the database lost
-        (`write_off`)."""
+        """Whether this only stands in for a mined batch that the database lost (`write_off`)."""
         return not self.root
 
 
@@ -92,9 +91,9 @@ class CollectionStore:
         self._database = database
 
     async def due(self, limit: int) -> tuple[list[Due], list[Leaf]]:
-        """Return the uncollected charges of up to `limit` channels, largest first. Also return
-        these channels' closed receipts that are in no collection yet. Both come from one
-        snapshot."""
+        """Return the uncollected charges of up to `limit` channels, largest first. Also return the
+        receipts of their finished requests that are in no collection yet. Both lists are read from
+        the same database snapshot."""
         async with self._database.snapshot() as connection:
             dues = [_due(row) for row in await connection.execute(_dues(limit))]
             rows = await connection.execute(
@@ -181,8 +180,8 @@ class CollectionStore:
     async def write_off(self, dues: Sequence[Due], usd6: int, at_ms: int) -> None:
         """Mark `usd6` of a channel's charges as already collected.
 
-        This repairs a database that has lost a mined batch, for example in a restore from backup.
-        The matching receipts go into no further batch.
+        Use this if the database has no record of a batch that was mined, as after restoring a
+        backup. The receipts of these charges are left out of all later batches.
         """
         amounts, left = {}, usd6
         for due in dues:

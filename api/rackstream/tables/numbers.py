@@ -1,4 +1,4 @@
-"""Parses numbers as people and spreadsheets write them: with units, separators and gaps."""
+"""Parses numbers as people and spreadsheets write them, with units, separators or empty cells."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def ambiguous_mark(text: str) -> str | None:
 
 
 def decimal_mark(text: str) -> str | None:
-    """The decimal mark, if the number reveals it, as 1234,5 and 0.250 do; otherwise None."""
+    """Return the decimal mark if the number is unambiguous, as 1234,5 and 0.250 are; else None."""
     spelled = plain_text(text)
     if _DECIMAL_POINT.fullmatch(spelled):
         return "."
@@ -132,15 +132,15 @@ def parse_amounts(
     max_amount: int | None = None,
     is_rounded_to_nearest: bool = False,
 ) -> list[int]:
-    """Parse a column's cells, given with their rows, into millionths (see `parse_amount`).
+    """Parse a column's cells, given as (row number, text), into millionths (see `parse_amount`).
 
     The decimal mark comes from `layout`, or is inferred from the cells: 1000,5 and 1.500.000 both
     imply a decimal comma. If the mark is unknown, 1,234 is ambiguous. So is 1.234, unless the file
     is comma-separated.
 
     Args:
-        max_amount: The largest plausible amount. With a maximum of 1000, `8,512` means 8.512.
-        is_rounded_to_nearest: Whether more than six decimals are rounded rather than refused.
+        max_amount: The largest plausible amount. If it is 1000, `8,512` can only mean 8.512.
+        is_rounded_to_nearest: If true, round an amount to six decimals instead of refusing it.
 
     Raises:
         Malformed: A cell is invalid or ambiguous. The message names its row.

@@ -1,4 +1,4 @@
-"""The pages of the market, which show trades, leases and loans against shares together."""
+"""The market's pages. Each combines share trades, leases and loans against shares."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/market")
 async def get_market(request: Request, after: str = "0") -> Response:
-    """Show the clusters with shares on offer or open loans, GPUs for rent, and GPU prices."""
+    """Show the market: clusters with share offers or open loans, GPUs for rent, and GPU prices."""
     site = site_of(request)
     values = await site.get(Overviews).values(site, _read_market, parse_id(after))
     return site.page("market.html", **values)
@@ -72,7 +72,7 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
 
 
 async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[ClusterId]:
-    """List the newest offered clusters, which may want to borrow. Empty after the first page."""
+    """List the newest offered clusters, as they may seek lenders. Only page one shows them."""
     return [] if after else (await site.get(OfferingCache).offered(reading))[-CLUSTERS_A_PAGE:]
 
 

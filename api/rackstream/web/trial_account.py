@@ -35,7 +35,7 @@ from rackstream.kit.web.wallet import WalletRoute, wallet_answer
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
 _DEPLOYER, _KYC_PROVIDER, _VISITOR = 0, 4, 99
-"""Account indexes in the test mnemonic. `rackstream up` gives the first two their roles."""
+"""Indexes of accounts in the test mnemonic. `rackstream up` gives accounts 0 and 4 these roles."""
 
 _GAS_WEI: Final = 10**20
 _ADMITTED_SECONDS: Final = 365 * SECONDS_A_DAY
@@ -55,8 +55,8 @@ def has_trial_account(deployment: Deployment) -> bool:
 
 
 def _require_own_page(request: Request) -> None:
-    """Refuse a POST whose `Origin` is not this server. Host names other than localhost are refused
-    too: another site could point its own name at this machine (DNS rebinding)."""
+    """Refuse a POST whose `Origin` is not this server. The host must also be localhost or an IP
+    address. Otherwise another site could point its own name at this machine (DNS rebinding)."""
     host = request.url.hostname or ""
     is_own = request.headers.get("origin") == f"{request.url.scheme}://{request.url.netloc}"
     if not (is_own and (host.rpartition(".")[2] == "localhost" or _is_ip_address(host))):

@@ -1,10 +1,10 @@
-"""The URLs of a platform's services, from the platform file that its web server publishes.
+"""Finds the URLs of a platform's services in the "platform file", which its web server publishes.
 
-The file is the deployment record with a list `services` of signed announcements. The server is
-not trusted:
+That file is the deployment record plus a list `services`. Each entry is an announcement: a URL that
+the service has signed. The web server is not trusted:
 
-1. An announcement is valid only while its signer has the role on chain: a key in the set of
-   reporters, the operator of the gateway's cluster, or a KYC provider.
+1. An announcement is valid only while its signer has the matching role on chain. The signer must be
+   a reporter, a KYC provider or, for a gateway, the operator of the gateway's cluster.
 2. Valid announcements are cached, and are replaced only by announcements with a higher number. So
    the server cannot hide or roll back an announcement that a client has already seen.
 """
@@ -61,15 +61,15 @@ _PARALLEL: Final = 4
 
 
 def file_url(url: str) -> str:
-    """Append the platform file's path to a platform's bare address."""
+    """Return the platform file's URL. If `url` has no path, the standard path is appended."""
     return url if urlsplit(url).path.strip("/") else url.rstrip("/") + PATH
 
 
 class Directory:
     """Discovers and verifies the URLs of a platform's services, and caches them on disk.
 
-    `members` are the keys in the reporter set. `reporter_urls` starts with all cached reporter
-    URLs, and `refresh` updates that list in place.
+    `members` are the reporters' signing addresses. `reporter_urls` lists the reporters' URLs, at
+    first from the cache. `refresh` updates that list in place, so callers can keep a reference.
     """
 
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
@@ -119,8 +119,8 @@ class Directory:
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign and store an announcement, unless the stored one has the same URL. Returns the
-        announcement in force. Pass the current Unix time in seconds as `wanted.number`."""
+        """Sign and store the announcement `wanted`, unless the stored one has the same URL. Return
+        whichever now applies. Set `wanted.number` to the current time in Unix seconds."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
         if known and known.url == wanted.url:

@@ -243,7 +243,7 @@ def tenths(value: int, unit: int) -> str:
 
 
 def gpus_in_words(result: DemoResult) -> str:
-    """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if the trace exceeds the cluster."""
+    """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if not all ran at the same time."""
     count, recorded = result.scenario.opened.term("gpuCount"), len(result.trace.series)
     return f"{count:,} GPUs" if count == recorded else f"{recorded:,} GPUs, {count:,} at once"
 

@@ -12,13 +12,13 @@ class LeasePhase(StrEnum):
     UPCOMING = "upcoming"
     RUNNING = "running"
     OVER = "over"
-    """The lease's last hour has passed, but is not settled."""
+    """The lease's time is up, but some of its hours are not settled yet."""
     SETTLED = "settled"
 
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The GPUs that serve a lease from `from_epoch` on. `host` is untrusted, printable text."""
+    """The GPUs that serve a lease from `from_epoch` on. `host` is printable, but not verified."""
 
     from_epoch: Epoch
     gpu_ids: frozenset[GpuId]
@@ -29,8 +29,8 @@ class Placement:
 class LeaseSettlement:
     """How the rent for a range of hours was divided between cluster and lessee.
 
-    `is_stated` is false if the hours were overdue and were settled without the reporters'
-    statement.
+    `is_stated` means that the reporters signed a statement of the downtime. Overdue hours can be
+    settled without one.
     """
 
     holder: Address
@@ -59,7 +59,7 @@ class GpuLease:
     Attributes:
         lessee: The account that first rented the GPUs. `holder` owns the lease now.
         until_epoch: The end of the lease. Ending the lease early lowers it.
-        ssh_key: The key that the holder published, not validated: see `parse_ssh_key`.
+        ssh_key: The public key that the holder published. Validate it with `parse_ssh_key`.
         placements, settlements: Oldest first.
     """
 

@@ -1,13 +1,13 @@
 """Compares the dollars that a cluster received with the value of its busy GPU-hours.
 
 1. Each payment is assigned to the days that it is for, in proportion to their busy time.
-2. A day's busy time is the measured time, raised if the day's energy shows more work.
-3. The compared period begins 71 days ago. Each of the last 41 days is tried as its end, because the
-   income for those days may not have arrived yet.
+2. A day's busy time is the reported one. It is raised if the day's energy use shows more work.
+3. The compared period begins 71 days ago. Income for the last 41 days may not have arrived yet, so
+   the comparison is repeated with each of those days as the period's end.
 4. The result is `matches` if, in one of these periods, income reaches 60 % of the expected rent
-   (`Yardstick`). Otherwise it is `low`, provided that the income of at least three days is due.
+   (`Yardstick`). Otherwise it is `low`, or `unchecked` if under three days' income is due yet.
 
-Only the period's end varies, so one good month's payment cannot pass the check for months.
+The start never varies. If it did, one good month could make a cluster pass for several months.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ UNCHECKED_DAYS: Final = 45
 """Once a cluster is this old, the result `unchecked` is a warning."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
-"""The days of history needed: the compared days plus the month before them."""
+"""The days of history needed: those that are compared, and one earlier month as a benchmark."""
 
 
 class Result(StrEnum):
@@ -64,7 +64,7 @@ class Yardstick(NamedTuple):
 
 class Day(NamedTuple):
     """A cluster's busy GPU time and income on one UTC day, numbered from 1970. The busy time
-    includes `hidden_gpu_seconds`, which were falsely reported as idle."""
+    includes `hidden_gpu_seconds`: time reported as idle, although the energy use shows work."""
 
     number: int
     busy_gpu_seconds: int
@@ -135,7 +135,7 @@ def income_days(
 
 
 def _days_of(payment: Payment, first: Epoch) -> range:
-    """Return the days that a payment covers. Outside income without a period covers 30 days."""
+    """Return the days that a payment is for. Income from outside defaults to the last 30 days."""
     stop = payment.epoch // 24 + 1
     start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
@@ -146,8 +146,8 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
     """Check whether the income in `days` is as high as `yardstick` predicts.
 
-    Without a yardstick, the income of the month before the compared days serves as one. That can
-    reveal a fall in income, but not an income that was always too low.
+    If `yardstick` is None, compare with the cluster's own income in the month before. That can show
+    a fall in income, but not that it was always too low. So the result is then never `matches`.
     """
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)

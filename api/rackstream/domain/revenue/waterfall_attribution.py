@@ -1,12 +1,12 @@
-"""Attributes a traced payment to the levels of a cluster's waterfall, in exact fractions.
+"""Computes how one payment (the traced payment) is divided among the levels of a waterfall.
 
-Dollars are fungible, so the attribution is a convention:
+Dollars are interchangeable, so the division follows two conventions. It uses exact fractions.
 
 1. Distributions are proportional. Every dollar in a distribution is divided among the levels in the
    same ratio. A distribution contains all income since the previous one, plus any money released
    from escrow and reserve.
-2. Waiting money is first in, first out. The oldest money in escrow is the first to become final
-   cost, or to be released if a report shows a lower cost. The reserve works the same way.
+2. Money leaves the escrow and the reserve first in, first out. The escrow holds money for the
+   operator's cost until a report is final. It then pays that cost, and releases any excess.
 
 Both rules depend only on totals. The traces of all payments therefore add up to the waterfall's
 totals exactly, and are independent of each other.
@@ -43,7 +43,7 @@ class MoneyQueue:
             self.amount_usd6 += amount_usd6
 
     def take(self, amount_usd6: int) -> Fraction:
-        """Remove an amount; returns its traced part. Raises Incoherent if there is less."""
+        """Remove an amount, and return its traced part. Raises Incoherent if the queue has less."""
         if amount_usd6 > self.amount_usd6:
             raise Incoherent(
                 f"cannot take {amount_usd6}, only {self.amount_usd6} is available",
@@ -66,8 +66,9 @@ class MoneyQueue:
 class Split:
     """The amounts that one distribution gave to each level of the waterfall.
 
-    `operator_usd6` is negative if escrow was released. `reserve_usd6` is negative if a retired
-    cluster's reserve was released. `final_cost_usd6` is the cumulative final operating cost.
+    A negative amount means that the level gave money back. The operator's level does so if too much
+    was held in escrow for its cost. The reserve does so when the cluster retires. `final_cost_usd6`
+    is a running total: the operating cost of all final hours.
     """
 
     operator_usd6: int
@@ -88,12 +89,12 @@ class WaterfallAttribution:
 
     Attributes:
         undistributed: Income since the last distribution.
-        escrow: Set aside for operating cost that is not final.
+        escrow: Money set aside for the operating cost of hours that are not final yet.
         operator: The traced part of final operating cost.
         tranches: The traced part assigned to each tranche.
         reserve: The replacement reserve.
         drawn: The traced part drawn from the reserve.
-        waiting: Assigned to holders, but not streaming yet.
+        waiting: Money that is assigned to the holders, but is not being paid out to them yet.
     """
 
     undistributed: MoneyQueue = field(default_factory=MoneyQueue)

@@ -54,8 +54,8 @@ class GpuRecord:
     Attributes:
         uuid: The GPU's UUID, or the container's hash in a recorded trace; 1 to 256 characters.
         agent: The account that signs this GPU's samples.
-        from_ms: The first Unix millisecond in service.
-        until_ms: The first Unix millisecond after service; 2^64 − 1 while the GPU is in service.
+        from_ms: When the GPU enters service, in Unix milliseconds.
+        until_ms: When the GPU leaves service (exclusive); 2^64 − 1 if no end is planned.
         sample_interval_ms: The sampling interval, 1,000 to 300,000. It is registered, so that an
             agent cannot lengthen it to hide downtime.
         gpu_id: keccak256 of the UUID.

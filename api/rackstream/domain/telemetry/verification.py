@@ -1,9 +1,9 @@
-"""Parses batches and verifies their signatures, which is most of a reporter's work on a batch. The
-functions are pure, so they can run in worker processes.
+"""Parses batches and verifies their signatures. This is most of a reporter's work on a batch, so
+the functions do no I/O and can run in worker processes.
 
-Agents send batches as canonical text, with the same timestamp on every sample. A fast path packs
-such a batch straight from its text. Other or invalid batches go to `parse_batch`, which produces
-all errors.
+Agents normally send canonical JSON in which all samples have the same timestamp. A fast path
+converts such text directly to a `PackedBatch`. Every other batch, valid or not, goes through
+`parse_batch`, so errors come only from there.
 """
 
 from __future__ import annotations

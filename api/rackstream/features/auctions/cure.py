@@ -1,4 +1,4 @@
-"""Plans the payment that ends a loan's default, and with it the auction that lenders forced."""
+"""Plans the payment that ends a loan's default. An auction forced by that default can then end."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ def cure_usd6(loan: LoanReading, now: int) -> int:
 
 
 async def cure(platform: Platform, payer: Address, cluster_id: ClusterId, rank: int) -> Plan:
-    """Plan the next step: pay the arrears, or else end the auction. Raises InsufficientFunds."""
+    """Plan to pay a defaulted loan's arrears. Once they are paid, plan to end the auction. Raises
+    InsufficientFunds."""
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     sale = await AuctionReader(platform).sale(cluster_id, block)

@@ -2,11 +2,11 @@
 
 | task | due when |
 |---|---|
-| settle with a statement | enough hours are final, or the last one is, or the first is a week old |
-| settle without one | hours are overdue, and the reporters have not agreed on a statement |
-| end | the cluster retires before the lease's last hour |
+| settle, refunding downtime | enough hours are final, the last is final, or one is a week old |
+| settle without a refund | hours are overdue, and the reporters have not agreed on the downtime |
+| end the lease | the cluster retires before the lease's last hour |
 | pay a refund | the stablecoin refused the transfer before, and accepts it now |
-| pass rent to the waterfall | no urgent lease task is left; the rent is large enough or the last |
+| pass rent to the waterfall | no task is more urgent, and the rent is large or no more will come |
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""Hours that have been unsettled for this long are settled even if their rent is tiny. After twice
-as long, they could be settled without any refund."""
+"""An hour that has been unsettled for this long is settled even if its rent is tiny. Waiting is a
+risk for the lessee: after twice as long, the hour can be settled with no refund for downtime."""
 
 PARALLEL_LEASES: Final = 8
 
@@ -41,7 +41,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class LeaseTasks(TaskFinder):
-    """Finds the leases to settle. It waits for reporters, so it runs in its own keeper loop."""
+    """Finds the leases to settle. It has its own keeper loop, because reporters can be slow."""
 
     SEARCH_SECONDS = 0
     LOOP = "leases"
@@ -150,5 +150,5 @@ class LeaseTasks(TaskFinder):
             yield self._task(purpose, step, due_usd6)
 
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
-        """Build a task. A small amount gets low priority, so that tiny leases cannot drain gas."""
+        """Build a task. Small amounts get low priority, so tiny leases cannot use up the gas."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)

@@ -1,4 +1,4 @@
-"""Reads all that an account has in the clusters: shares, subscriptions, loans, leases, bids."""
+"""Reads an account's shares, subscriptions, loans, leases and bids in all clusters."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ class DueKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """An amount that a claim would pay. `cluster_id` is None for payments that the stablecoin
-    refused earlier. `loan` is set for SURPLUS and COLLATERAL."""
+    """An amount that a claim would pay. For a retry of a transfer that the stablecoin refused,
+    `cluster_id` is None. `loan` is set only if `kind` is SURPLUS or COLLATERAL."""
 
     kind: DueKind
     cluster_id: ClusterId | None
@@ -66,7 +66,7 @@ class AccountReading:
     Attributes:
         borrowed: The share loans taken by any wallet of the same investor, including repaid ones.
         lent: The open share loans in which the account is the lender.
-        sales: The Auctions in which the account has ever bid.
+        sales: The state of each Auction contract at which the account has ever bid.
         proceeds_usd6: The account's part of each retired cluster's proceeds, claimed or not.
         entries: The account's ledger, oldest first.
         dues: The amounts that a claim would pay, excluding frozen money.
@@ -98,9 +98,9 @@ class AccountReading:
 
 
 class AccountReader:
-    """Reads everything that an account holds. Its attributes are cached readers that pages share.
+    """Reads everything that an account holds. Pages also use the cached readers in its attributes.
 
-    Its methods raise the errors of `ChainClient.request`, or Busy if too many accounts are read.
+    Its methods raise the errors of `ChainClient.request`, or Busy if too many reads run at once.
     """
 
     def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:

@@ -3,8 +3,8 @@
     gain = worth + income + returned − paid
 
 Income and returned money count even if they are unclaimed or still in a loan wallet. Network fees
-are not counted. The chain records no price for transferred shares. The known gain therefore leaves
-out those shares, and their part of the amounts above.
+are not counted. Shares that were transferred rather than traded have no price on chain, so their
+gain is unknown. `known_gain_usd6` is the gain of the other shares.
 """
 
 from __future__ import annotations
@@ -47,13 +47,13 @@ class Position:
         returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
         book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
             the hardware's value covers is counted.
-        bid_usd6: The worth at the open bids for the shares, or for a defaulted cluster's hardware.
-            Shares without a bid count as zero.
+        bid_usd6: What the holding would fetch now. Shares use the open bids, and count as zero
+            without one. In a default, the leading bid for the hardware is used.
         is_cost_known: False if part of the holding was transferred in or out, at an unknown price.
         units: The shares held, including pledged shares and those in a loan wallet.
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
-        transferred_usd6: The part of the apparent gain that is due to transfers.
+        transferred_usd6: The amount to subtract from the gain, to leave out transferred shares.
     """
 
     kind: PositionKind
@@ -81,8 +81,8 @@ class Position:
         return self.known_gain_usd6 if self.is_cost_known else None
 
     def without_transfers(self, bought: int, transferred: int) -> Position:
-        """Return a copy whose gain leaves out transferred shares, whose price is unknown.
-        `transferred` is negative for shares that were sent away."""
+        """Return a copy whose gain leaves out transferred shares, because their price is unknown.
+        `transferred` is the number of shares received, less the number sent away."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         if transferred > 0:
             usd6 = got * transferred // (bought + transferred)
@@ -92,7 +92,8 @@ class Position:
 
     @property
     def bid_gain_usd6(self) -> int | None:
-        """The gain at the open bids; None if the cost is unknown or the bids do not take all."""
+        """The gain from selling at the open bids. It is None if the cost is unknown, or if the bids
+        are not enough to sell all the shares."""
         gain = None if self.unbid_units else self.gain_usd6
         return None if gain is None else gain + self.bid_usd6 - self.book_usd6
 
@@ -125,8 +126,8 @@ def value_shares(
 ) -> Position:
     """Value an account's shares and subscription in one cluster.
 
-    `book_usd6` is the value of a whole share, and `bids` are the trades that would sell the shares.
-    An auction would pay `auction_usd6` for each share that no bid takes.
+    `book_usd6` is the book value of one whole share. `bids` are the offers to which the account
+    could sell now. Any shares left over are valued at `auction_usd6` each, if that is given.
     """
     units = held_units(account)[cluster_id]
     rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
@@ -174,7 +175,7 @@ def value_shares(
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
-    """Value the part of a subscription that pays for undelivered GPUs. Book value omits it."""
+    """Value the money subscribed for GPUs not yet delivered, which a share's book value omits."""
     offering = row.offering.reading
     if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
         return row.paid_usd6
@@ -185,8 +186,8 @@ def _on_order_down(row: SubscriptionRow) -> int:
 
 
 class Default(NamedTuple):
-    """A cluster in default: its debts by seniority, and the amounts that lenders would recover at
-    the book value and at the leading bid."""
+    """A cluster in default. `debts_usd6` has each loan's debt, most senior first. The lenders would
+    share `book_usd6` if the GPUs sold at book value, or `bid_usd6` at the leading bid."""
 
     debts_usd6: Mapping[Address, int]
     book_usd6: int
@@ -229,7 +230,7 @@ def value_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """Value a loan against shares at its debt, capped by the proceeds if the cluster is retired."""
+    """A share loan is worth its debt. In a retired cluster, the loan wallet's money caps that."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 
@@ -274,7 +275,8 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
 
 
 def _flows(loan: LoanHistory, lender: Address | None) -> tuple[int, int, int]:
-    """Sum a share loan's amounts lent, principal repaid and interest paid, for `lender` or all."""
+    """Return a share loan's totals: (lent, principal repaid, interest paid). If `lender` is given,
+    count only that lender's part."""
     lent = principal = interest = 0
     for event in (entry.event for entry in loan.entries):
         if lender not in (None, event.fields.get("lender")):

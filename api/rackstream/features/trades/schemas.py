@@ -16,10 +16,8 @@ if TYPE_CHECKING:
 
 
 class ListedShareOffer(Model):
-    """An offer to buy or sell shares.
-
-    Pass the fields from `maker` through `salt`, in order, to `ShareMarket.take`.
-    """
+    """An offer to buy or sell shares. To accept it, call `ShareMarket.take` with the fields from
+    `maker` to `salt`, in the order listed here."""
 
     offer_id: Hash
     maker: Account

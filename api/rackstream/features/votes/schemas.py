@@ -14,7 +14,8 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model
 
 
 class ProposedCall(Model):
-    """One call of a proposal. Its description comes from the calldata, not from the proposer."""
+    """One call of a proposal. The description is generated from the calldata, so the proposer
+    cannot misdescribe the call."""
 
     target: Account
     data: str = Field(description="Calldata, in hexadecimal.")
@@ -26,7 +27,7 @@ class ProposedCall(Model):
 
 
 class ConflictedDelegation(Model):
-    """A delegation of votes by a sponsor, operator or related party, none of whom may vote."""
+    """Votes delegated by a sponsor, operator or related party. These parties may not vote."""
 
     delegator: Account
     reason: Literal["sponsor", "operator", "related"]

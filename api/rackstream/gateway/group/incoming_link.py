@@ -1,4 +1,4 @@
-"""Serves the requests that another process of the gateway forwards over a link."""
+"""Serves requests that another process of this gateway forwards over a connection (a link)."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from rackstream.service.web.server import CLOSED
 _log = structlog.get_logger(__name__)
 
 Serve = Callable[[int, Scope, Receive, Send], Awaitable[bool]]
-"""Serves a request for the given partition. Returns False if this process does not own it."""
+"""Serves a request for a partition of the payers. Returns False if another process owns it."""
 
 
 class IncomingLink(Link):
-    """Serves requests forwarded by another process. `scope` is the link's upgrade request."""
+    """Serves forwarded requests. `scope` is the ASGI scope of the request that opened the link."""
 
     def __init__(self, scope: Scope, serve: Serve) -> None:
         super().__init__()
@@ -91,8 +91,8 @@ class IncomingLink(Link):
 
 
 class _Exchange:
-    """The ASGI `receive` and `send` of one forwarded request. `ended` is done when the response is
-    complete or the client has disconnected."""
+    """The ASGI `receive` and `send` of one forwarded request. The future `ended` completes when the
+    response has been sent or the client has disconnected."""
 
     __slots__ = ("_body", "_has_room", "_link", "_number", "_undelivered_bytes", "ended")
 

@@ -21,8 +21,9 @@ from rackstream.types import ClusterId
 class VoucherPayment:
     """Pays for one request from a payment channel, by voucher or API key.
 
-    `signer` is the API key's session key, or None for a voucher. `client_lock` is the payer's
-    signed consent to lock funds, if the voucher came with one. `receipt_id` is random by default.
+    For an API key, `signer` is the session key inside it. For a voucher, `signer` is None, and
+    `client_lock` may be the payer's signed consent to lock funds. If no `receipt_id` is given, a
+    random one is used.
     """
 
     def __init__(
@@ -90,10 +91,10 @@ class VoucherPayment:
         return True
 
     async def prepare(self, work: Work) -> None:
-        """Do nothing: the session key and the lock outlast every answer."""
+        """Do nothing. Unlike an x402 payment, a channel cannot expire during an answer."""
 
     async def begin(self, work: Work) -> None:
-        """Remember the cluster and model to charge. A channel payment needs no settlement."""
+        """Remember the cluster and model to charge. Nothing has to be settled in advance."""
         self._work = work
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:
@@ -118,7 +119,8 @@ class VoucherPayment:
         )
 
     def _sign_voucher(self, signer: Signer) -> None:
-        """Sign a voucher for the channel's spending plus the funds reserved by voucher requests."""
+        """Sign a voucher for the channel's total spending, plus the amounts that running requests
+        with their own vouchers have reserved. Skip this if an earlier voucher is high enough."""
         channel = self._channel
         needed = channel.spent_usd6 + channel.held_by_vouchers_usd6
         if needed > channel.promised_usd6:

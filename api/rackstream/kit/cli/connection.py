@@ -34,7 +34,7 @@ _WITHOUT_CONNECTION: Final = frozenset(
     {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
     | {"application", "init", "apply", "serve", "status", "backup", "restore", "key"}
 )
-"""Commands that appear in hints, but take no connection options."""
+"""Commands that take no connection flags, so `complete_hints` must not append any to them."""
 
 _ReadTerms = Callable[[Platform, Sequence[int], Party | None], Awaitable[list[str]]]
 
@@ -49,14 +49,14 @@ class Connection:
     account: str | Signer | None = None
 
     options: Sequence[str] = ()
-    """The options that make another command use the same connection."""
+    """The command-line flags that select this connection again in another command."""
 
     find_signer: Callable[[str], Signer] = accounts.find_signer
     current: Callable[[], Release] = contract_releases.newest
 
     read_notices: _ReadTerms | None = None
-    """Returns the notices of the clusters that a plan invests in, to show with its terms. It is
-    injected, because `kit` may not import features."""
+    """A function that returns the notices of the clusters in which a plan invests. They are shown
+    with the plan's terms. The caller supplies it, because `kit` must not import the features."""
 
     apply_url: str | None = None
     """The platform's page for applying for admission."""
@@ -65,13 +65,13 @@ class Connection:
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
     ) -> list[str]:
-        """Build the flags that repeat this connection. URLs with secrets are masked."""
+        """Build the flags that select this connection again. Secrets in URLs are masked."""
         given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
     def complete_hints(self, text: str) -> str:
-        """Append the connection's flags to each command quoted in `text`, so that it can be pasted.
-        Also insert the URL of the admission page."""
+        """Make the commands suggested in `text` ready to paste, by appending the connection's
+        flags. Where `text` tells the user to apply for admission, add that page's URL."""
         if self.apply_url:
             text = text.replace(HOW_TO_APPLY, f"Apply at {self.apply_url}")
 
@@ -93,8 +93,8 @@ def choose_connection(
 ) -> Connection:
     """Choose the connection for these options. Raises ConfigurationError if there is none.
 
-    If an option or the environment names a node, the current profile is ignored, because its record
-    and account may belong to another chain. An explicit `profile` overrides the environment.
+    If an option or variable names a node, the current profile is ignored: its deployment record and
+    account may belong to another chain. If `profile` is given, the variables are ignored instead.
     """
     if rpc_url is not None and network is not None:
         raise ConfigurationError("--rpc-url and --network exclude each other")

@@ -43,7 +43,8 @@ def checksum(batch: object) -> str:
 
 
 def _canonical(value: object) -> str:
-    """Serialise a value as Safe does: an object's sorted keys, then each value and a comma."""
+    """Serialise a value for Safe's checksum. An object becomes the list of its sorted keys,
+    followed by each value with a trailing comma."""
     if isinstance(value, dict):
         keys = sorted(value)
         return "{" + _canonical(keys) + "".join(f"{_canonical(value[key])}," for key in keys) + "}"

@@ -71,8 +71,8 @@ operations = APIRouter(tags=["operations"])
     ),
 )
 async def put_gpus(request: Request, cluster_id: ClusterIdPath) -> schemas.GpuSetReceipt:
-    """Uploads a cluster's manifest. Anybody may do so, but its Merkle root must be the current or
-    scheduled `gpuSetRoot` on chain. Submit a manifest of more than 64 MiB in pages."""
+    """Uploads a cluster's manifest. Anybody may upload it, but its Merkle root must equal the
+    current or scheduled `gpuSetRoot` on chain. Upload a manifest of over 64 MiB in pages."""
     reporter = reporter_of(request)
     root, gpus = await reporter.manifests.put(
         ClusterId(cluster_id), await read_body(request, MAX_MANIFEST_BYTES)
@@ -95,7 +95,7 @@ async def get_clusters(
 
 @clusters.get("/v1/clusters/{id}", summary="One cluster", responses=problems(404, 422, 503))
 async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> schemas.ClusterModel:
-    """Returns a cluster's specification, its on-chain meters, and each agent's progress."""
+    """Returns a cluster's specification, its running totals on chain, and each agent's progress."""
     return responses.cluster(await reporter_of(request).queries.cluster(ClusterId(cluster_id)))
 
 
@@ -126,12 +126,13 @@ async def get_metrics(
         bool, Query(alias="byGpu", description="List each GPU; GPUs × points ≤ 10,000.")
     ] = False,
 ) -> schemas.MetricSeries:
-    """Returns a cluster's figures as a time series, computed from this reporter's samples with the
-    same formulas as reports. GPUs without samples count as down. A series has at most 1,000 points
-    and 31 days, and never extends into the future.
+    """Returns a cluster's figures as a time series. They are computed from this reporter's samples,
+    with the same formulas as reports. GPUs without samples count as down. A series has at most
+    1,000 points, covers at most 31 days, and never extends into the future.
 
-    If `from` and `step` are multiples of 300, closed hours are read from stored sums. The rest is
-    computed from raw samples, and is left out if that needs more than 500,000 of them.
+    If `from` and `step` are multiples of 300, finished hours come from stored sums. All other time
+    is computed from raw samples. If that would take over 500,000 samples, only the hours with
+    stored sums are returned. If there are none, the request is refused.
     """
     points = await reporter_of(request).time_series.points(
         ClusterId(cluster_id), from_, to, step, by_gpu=by_gpu
@@ -151,13 +152,13 @@ async def get_quality(
         int, Query(ge=1, le=MAX_HOURS, description="Number of hours, including the current one.")
     ] = 24,
 ) -> schemas.Quality:
-    """Lists for each hour, newest first: the final figures of the reports, what customers paid, and
-    how much of it came from declared related parties of the cluster's issuer or operator. Hours
-    before the cluster's first epoch are listed only if there were payments.
+    """Lists each hour's final figures and customers' payments, newest first. It also shows how much
+    was paid by parties that are declared to be related to the cluster's issuer or operator. An hour
+    before the cluster's first epoch is listed only if it had payments.
 
-    The data is read from the newest block. A request is limited to 31 days, 5,000 payments, 50,000
-    declarations of related parties and 30 s. Only one request runs at a time. `rackstream cluster
-    quality` computes the same without trusting this reporter.
+    The data is read at the newest block. One request runs at a time, for up to 30 s. It can cover
+    31 days, 5,000 payments and 50,000 declarations of related parties. To get the same data without
+    trusting this reporter, run `rackstream cluster quality`.
     """
     found = await reporter_of(request).revenue_audit.hours(ClusterId(cluster_id), hours)
     return responses.quality(ClusterId(cluster_id), found)
@@ -188,9 +189,9 @@ async def get_report(
     """Returns a cluster's figures for an epoch, with the reporters' signatures, the transaction,
     and the Merkle proof that links the figures to the root on chain.
 
-    `gpu` with `atMs` adds the proof from that sample to the report's sample root. Together, the two
-    proofs show on chain what was measured. `gpu` alone adds proofs for the GPU's first and last
-    sample in service. Their energy counters show the GPU's energy use in the epoch.
+    Pass `gpu` and `atMs` to also get the Merkle proof of one sample. The two proofs together link
+    that sample to the chain. Pass only `gpu` to get proofs of that GPU's first and last sample in
+    service. The difference of their energy counters is the GPU's energy use in the epoch.
     """
     queries = reporter_of(request).queries
     if gpu is None and at_ms is not None:
@@ -224,9 +225,9 @@ async def get_gpus(
         Query(ge=0, le=UINT32_MAX, description="Only this page, from 0; `pages` is their number."),
     ] = None,
 ) -> Response:
-    """Returns the current manifest, or the one selected by `root` or `epoch`. A page has up to
-    4,096 GPUs. Pages, and manifests of over 250,000 GPUs, are sorted by agent. Other answers are
-    sorted by GPU id."""
+    """Returns the current manifest, or the one selected by `root` or `epoch`. With `page`, it
+    returns up to 4,096 GPUs. GPUs are normally sorted by id. They are sorted by agent if you
+    request a page, or a whole manifest of over 250,000 GPUs."""
     manifests, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
     if agent is not None and page is not None:
         raise Incoherent("the GPUs of one agent have no pages", value=page)
@@ -257,9 +258,9 @@ async def get_gpus(
     responses=problems(503),
 )
 async def get_equivocations(request: Request) -> schemas.Equivocations:
-    """One proof for each reporter and round, newest first, at most 100.
-    `rackstream dispute prove-equivocation` submits an entry to the chain, which pays half of the
-    reporter's bond to the submitter."""
+    """Lists proofs that a reporter signed conflicting reports: at most 100, newest first, and one
+    per reporter and round. Submit a proof with `rackstream dispute prove-equivocation`. The
+    contract then pays you half of that reporter's bond."""
     proofs = await reporter_of(request).equivocation_detector.equivocations()
     return schemas.Equivocations(equivocations=[responses.equivocation(proof) for proof in proofs])
 
@@ -274,8 +275,9 @@ operations.get("/livez", summary="Liveness")(get_livez)
     responses={503: {"model": schemas.Readiness}},
 )
 async def get_readyz(request: Request) -> Response:
-    """200 if the database, the chain, the disk and the signer work, the clock is right, the account
-    can pay for gas and the key is in the set of reporters; otherwise 503."""
+    """Returns 200 if the reporter is ready, otherwise 503. Its database, chain, disk and signer
+    must work, and its clock must be right. Its account must be able to pay for gas, and its key
+    must be in the reporter set."""
     reporter: Reporter = request.app.state.reporter
     health = await reporter.health()
     readiness = schemas.Readiness(

@@ -1,10 +1,10 @@
 """Moves a cluster's old hours to the archive, and deletes those past the retention period.
 
-Both jobs work in order, and stop at the first hour that is not final. To archive an hour:
+Both jobs start at the oldest hour, and stop at the first that is not final. To archive an hour:
 
-1. Write its proposal and its manifest, so that an audit needs no reporter.
+1. Write the hour's proposed report and GPU manifest, so that an audit needs only the archive.
 2. For each shard, write the batches as a file, read it back and compare.
-3. Record the file and drop the batches in one transaction.
+3. In one database transaction, record the file and delete the batches.
 
 After a failure, the batches are still in the database, and the next attempt replaces the file.
 """
@@ -86,7 +86,7 @@ class Archivist:
             await asyncio.sleep(_PAUSE_POLLS * poll_seconds)
 
     async def run_once(self) -> None:
-        """Delete and archive what is due. A failure postpones only its cluster."""
+        """Delete and archive the hours that are due. If one cluster fails, the others continue."""
         for cluster_id in map(ClusterId, range(1, self.watch.snapshot.cluster_count + 1)):
             try:
                 if self.retention_days is not None:
@@ -130,7 +130,7 @@ class Archivist:
         self, cluster_id: ClusterId, first: int, until: int
     ) -> AsyncIterator[CountedEpoch]:
         """Yield the reported epochs in [first, until), stopping at the first that is not final.
-        Epochs from before the rules had shards are skipped."""
+        Epochs that were reported before the rules introduced shards are skipped."""
         cluster = await self.watch.cluster(cluster_id)
         first = max(first, cluster.first_epoch, self.history.since_ms // EPOCH_MS)
         for epoch in range(first, until)[:_MAX_EPOCHS]:

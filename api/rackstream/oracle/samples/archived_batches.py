@@ -25,10 +25,10 @@ _PARALLEL_FILES: Final = 4
 
 
 class ArchivedBatches(BatchStore):
-    """Reads batches from the database and the archive. The database is read first, so a batch that
-    is archived meanwhile is found twice rather than missed.
+    """Reads batches from the database, and then from the archive. In this order, a batch that is
+    moved to the archive between the two reads is found twice, and never missed.
 
-    Methods raise ArchiveUnavailable, or NotFound for a time past the retention.
+    Methods raise ArchiveUnavailable, or NotFound for a time older than the retention period.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class ArchivedBatches(BatchStore):
         return found
 
     async def is_removed(self, cluster_id: ClusterId, epoch: Epoch) -> bool:
-        """Whether the batches of this sharded epoch were archived or deleted."""
+        """Whether this epoch's batches have left the database, by archiving or deletion."""
         files = await self._history.archived(cluster_id, [epoch])
         return bool(files) or epoch < (await self._history.of(cluster_id)).deleted_until
 

@@ -1,10 +1,10 @@
 """Precomputes results for clusters whose epochs take long to compute.
 
 - `close` computes an epoch as soon as its samples are complete, so that a proposed report can be
-  validated at once. It also stores the sums for metrics, whichever rules apply to the epoch.
-- `fold` compresses a large cluster's batches into blocks, a minute after each five-minute period.
-  It pauses while the cluster's report is due. It skips epochs from before sharding began, because
-  their proposals refer to individual batches by id.
+  validated at once. It also stores the epoch's sums for the time series API.
+- `fold` compresses each five minutes of a large cluster's batches together, one minute after they
+  end. It pauses while the cluster's report is due. It skips epochs under the older rules without
+  shards, because their proposals refer to individual batches by id.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class Preparation:
         return epoch is not None and 0 <= self.clock.now() - epoch_end(epoch) < _DUE_SECONDS
 
     async def _clusters(self, min_gpus: int) -> AsyncIterator[tuple[ClusterId, Epoch, int]]:
-        """The next epoch and the GPU count of each measured cluster with more than `min_gpus`."""
+        """Yield (id, next epoch to report, GPU count) of each cluster with over `min_gpus` GPUs."""
         for cluster_id, epoch in self.watch.snapshot.next_epochs.items():
             gpus = 0
             with suppress(GpuSetUnknown):

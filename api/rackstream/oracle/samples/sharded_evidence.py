@@ -1,11 +1,12 @@
 """Compares reporters' samples by the shard roots in a proposal (since version 3 of the rules).
 
-Reporters exchange nothing else while their roots are equal. For a shard whose root differs:
+If two reporters have the same roots, they exchange no samples. If a shard's root differs:
 
-1. Ask the peer for the batches behind its root. A batch is named by the root of its samples.
-2. Download those that are missing here, in bulk, and validate them like batches from agents.
-3. A proposer recomputes the shard from all batches. A validator uses the proposer's batches and its
-   own batches that arrived in time. If the roots still differ, the validator refuses the proposal.
+1. Ask the peer which batches it used. It lists each batch by the Merkle root of its samples.
+2. Download the missing batches in bulk, and validate them as if they came from an agent.
+3. Recompute the shard. The reporter that proposes the report uses all batches. A reporter that
+   validates it uses the proposer's batches, plus its own that arrived in time. If the roots still
+   differ, it refuses to sign.
 
 In an attested cluster, reporters exchange the chips' proofs in the same way.
 """
@@ -212,8 +213,8 @@ class ShardedEvidence:
         roots: Mapping[int, Digest],
         peers: Sequence[Peer],
     ) -> dict[int, Selection]:
-        """Download from the first peer the batches and proofs behind its shard `roots`. Returns a
-        selection of them for each shard. Raises ProposalRefused if any is unavailable."""
+        """Download the batches and proofs from which the first peer computed the shard `roots`.
+        Returns which of them belong to each shard. Raises ProposalRefused if any is unavailable."""
         # The peer may know of an older claim, even if this reporter once computed the same root.
         needs_proofs = bool(peers) and await self.admissions.are_needed(cluster_id, epoch)
 

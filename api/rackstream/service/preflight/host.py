@@ -1,6 +1,6 @@
-"""Checks the service's port, its database and its balance for gas.
+"""Checks a service's port, its database, and whether its account can pay for gas.
 
-`service` is the service's name, such as "gateway".
+In all functions, `service` is the service's name, such as "gateway".
 """
 
 from __future__ import annotations
@@ -65,9 +65,9 @@ async def database(
     is_running: bool,
     content: Callable[[ChainClient, Database], AsyncIterator[Finding]] | None = None,
 ) -> AsyncIterator[Finding]:
-    """Check the database, and call `content` to check its data.
+    """Check the database's tables, lock and owner. Then run the service's own checks, `content`.
 
-    `client` is None if the chain cannot be reached.
+    `client` is None if the chain cannot be reached. The last two checks are then skipped.
     """
     if settings.database_url is None:
         yield _own_server(settings.data_dir, settings.prefix)

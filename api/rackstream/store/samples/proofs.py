@@ -1,4 +1,4 @@
-"""Stores GPU attestation: verified proofs, which chip each GPU claims, and chip certificates."""
+"""Stores the data of GPU attestation: verified proofs, GPUs' claims to chips, and certificates."""
 
 from __future__ import annotations
 
@@ -152,8 +152,8 @@ class ProofStore:
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
-        """Count the cluster's proofs in `epoch` by shard. Also count, across all clusters, the chip
-        claims up to `epoch` and the manifests."""
+        """Return three counts: the cluster's proofs in `epoch` by shard, all clusters' claims to
+        chips up to `epoch`, and all clusters' manifests."""
         by_shard = await self._database.fetch(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",

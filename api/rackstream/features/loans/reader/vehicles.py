@@ -33,7 +33,7 @@ async def facilities_of(vehicle: Vehicle, block: int | str = "latest") -> list[F
 
 async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
     """Return the loan with this rank (1 is the most senior). `rank` may be None if the cluster has
-    only one loan, not counting spares. Raises NotFound."""
+    only one loan. Spare loans, which exist only for refinancing, do not count. Raises NotFound."""
     facilities = await facilities_of(vehicle)
     if rank is None:
         limits = await read_loan_limits(vehicle)
@@ -78,7 +78,7 @@ async def divide_price(
 
 
 async def spare_of(vehicle: Vehicle, loan: Facility) -> Facility | None:
-    """Find the unused spare facility that can refinance `loan`, or None."""
+    """Find the unused spare loan that is reserved for refinancing `loan`, or return None."""
     limits = await read_loan_limits(vehicle)
     behind = dict(pairwise(limits)).get(loan.address)
     if behind is None or not limits[behind].is_spare:

@@ -32,7 +32,7 @@ async def register(
 async def change_key(
     platform: Platform, operator: Address, key: Address, possession: bytes
 ) -> Plan:
-    """Plan to replace a reporter's key. The change is delayed if the reporter is in a set."""
+    """Plan to replace a reporter's key. For a member of a reporter set, the change is delayed."""
     registry, entry = platform.contract("ReporterRegistry"), await read_operator(platform, operator)
     if key == (entry.next_key or entry.key):
         return Plan(note=f"The key {key} is already registered.")
@@ -63,7 +63,7 @@ async def add_bond(platform: Platform, operator: Address, usd6: int) -> Plan:
 
 
 async def leave(platform: Platform, operator: Address) -> Plan:
-    """Plan to request an operator's bond back. The operator must not be in a reporter set."""
+    """Plan an operator's request to withdraw its bond. Members of a reporter set cannot do so."""
     registry = platform.contract("ReporterRegistry")
     wait = duration(await registry.read("EXIT_SECONDS"))
     return Plan.of(

@@ -1,4 +1,4 @@
-"""Store each transaction's sender, and commitments to sign before the signature."""
+"""Store each transaction's sender. Allow storing a decision to sign before the signature exists."""
 
 from __future__ import annotations
 
