@@ -141,7 +141,8 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
 
 
 def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
-    """Draw one line per scenario: the 10⁻⁶ dollars returned by each month. Mark the stake too."""
+    """Draw one curve per scenario: the total money returned after each month, in 10⁻⁶ dollars. A
+    horizontal line marks the amount invested."""
     lines = _round_values(max(stake_usd6, *(totals[-1] for totals in cases)))
     height, months, paths = 200, len(cases[0]), ""
     for number, totals in enumerate(cases, 1):
