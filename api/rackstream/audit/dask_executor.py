@@ -23,8 +23,8 @@ _Result = TypeVar("_Result")
 class DaskExecutor(Executor):
     """Runs tasks on Dask, which retries them if a worker dies.
 
-    If Dask abandons a task, its future raises BrokenExecutor, as in a process pool. Dask's own
-    executor would cancel the task silently.
+    If Dask gives up on a task, the task's future raises BrokenExecutor, as in a process pool.
+    Dask's own executor is not used, because it would cancel the task silently.
     """
 
     def __init__(self, address: str) -> None:

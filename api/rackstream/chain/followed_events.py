@@ -1,4 +1,4 @@
-"""Follows a contract's events, and reads each settled block only once."""
+"""Follows a contract's events. Events of older ("settled") blocks are read once and cached."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
 _STEP_BLOCKS: Final = 2_000
-"""Progress is saved after this many blocks, so that a failure does not restart the reading."""
+"""Events are read in steps of this many blocks. After a failure, only the last step is repeated."""
 
 _ALIGNED_BLOCKS: Final = 32
-"""After the first read, the cache ends at a block number that is a multiple of this. A server's
-event caches then all check the same block header for reorganisations, so it is fetched once."""
+"""After its first read, a cache ends at a block number divisible by this. All caches in a server
+then end at the same block, so one fetched header checks them all for reorganisations."""
 
 
 class FollowedEvents:
     """Reads a contract's events from block `start` on, and caches those of settled blocks.
 
-    `first_indexed` filters by the first indexed field. A reorganisation of cached blocks clears the
-    cache.
+    If `first_indexed` is given, only events whose first indexed field has one of its values are
+    read. The cache is cleared if a reorganisation replaces a cached block.
     """
 
     def __init__(
@@ -56,8 +56,8 @@ class FollowedEvents:
     async def split_until(self, block: int) -> tuple[list[DecodedEvent], int, list[DecodedEvent]]:
         """Return the events up to `block` without copying the cache.
 
-        The result is the list of all cached events, how many of them are at or before `block`, and
-        the newer, uncached events. The cached list only grows, until a reorganisation replaces it.
+        The result is (cached, count, newer), and the events are `cached[:count] + newer`. The list
+        `cached` is only ever appended to. After a reorganisation, it is a different list.
         """
         client = self._contract.client
         async with self._turn:

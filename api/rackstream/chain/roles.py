@@ -1,8 +1,8 @@
 """Access control: the roles and powers, and the functions that the Authority restricts.
 
 The constants have the same values as in `contracts/access/Powers.sol`, which describes the powers.
-A deployment configures the Authority from RESTRICTED and HELD, as stored in its release.
-`tests/support/powers.py` lists the other state-changing functions. A test fails on unlisted ones.
+RESTRICTED and HELD are copied into each release, and a deployment configures the Authority from
+that copy. A test requires all other state-changing functions to be in `tests/support/powers.py`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ REPORTER_REGISTRY_ROLE: Final = 9 << 32
 ARBITER_ROLE: Final = 10 << 32
 DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
-"""The role that can replace a cluster's issuer after a notice period. It exists in deployments with
-an Offering. Since contract release 0.6.0, it cannot replace a Vehicle."""
+"""The role that can replace a cluster's issuer, after a notice period. Only deployments with an
+Offering have this role. Since contract release 0.6.0, an issuer that is a Vehicle is exempt."""
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """The notice period for replacing an issuer, which gives investors time to react."""
 
@@ -103,7 +103,7 @@ RESTRICTED: Final[Mapping[str, Mapping[str, int]]] = {
         "resumeInflow": GUARDIAN_ROLE,
     },
 }
-"""Functions guarded by `restricted`, with the system role that the Authority requires."""
+"""For each contract, its `restricted` functions and the role that a caller needs."""
 
 
 def over(power: int, cluster_id: int) -> int:

@@ -81,7 +81,7 @@ async def claim(
 def _say_claims(
     run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
 ) -> bool:
-    """Print the payouts of `owner`'s income from the events called `name`. False if none exist."""
+    """Print `owner`'s income payouts from the events called `name`. Return False if none."""
     claims = []
     for cluster_id, share in shares.items():
         for event in sent.events(share, name):

@@ -1,4 +1,4 @@
-"""Fetches a customer's receipts and spending. A signed token authenticates, not the API key."""
+"""Fetches a customer's receipts and spending. Requests carry a signed token, never the API key."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
 _PAGE: Final = 100
 
 _TOKEN_SECONDS: Final = 300
-"""A token's lifetime: enough to fetch a page, even if the two clocks differ."""
+"""A token's lifetime. It allows for fetching a page, and for a gateway whose clock differs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class OwnReceipt:
     """A receipt that a customer has fetched, with the gateway's verified signature.
 
     Attributes:
-        leaf: The receipt's hash, as it is in the batch.
+        leaf: The receipt's hash, which is its leaf in the batch's Merkle tree.
         is_open: The answer is still being sent, so the charge can increase.
         batch_id: The batch whose Merkle root covers the receipt; None until there is one. The
             gateway publishes the batch's leaves under `/v1/batches/{batch_id}`.

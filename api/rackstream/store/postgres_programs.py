@@ -28,8 +28,8 @@ def find_programs(
     """The folder of the newest installed PostgreSQL server; None if there is none.
 
     Args:
-        major: The major version to find instead, because existing data needs it.
-        user: The system user that will run them; by default, this process's.
+        major: Find this major version instead of the newest, for example to open existing data.
+        user: The system user that will run the programs. The default is the current user.
         root: Where the packages' folders are looked for.
     """
     on_path = shutil.which("pg_ctl")

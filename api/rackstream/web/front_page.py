@@ -50,7 +50,7 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
 async def _open_offerings(
     cache: OfferingCache, reading: BlockReader, after: int
 ) -> list[ClusterReading]:
-    """The newest clusters with an id above `after` that take subscriptions."""
+    """Return the newest clusters whose offering is open, among those with an id above `after`."""
     offered = await cache.reader.offered(reading.block.number, reading.block.time)
     newest = [cluster_id for cluster_id in offered[::-1] if cluster_id > after][:CLUSTERS_A_PAGE]
     clusters = (await reading.by_id(newest)).values()

@@ -1,4 +1,4 @@
-"""Verifies again the proofs behind a shard's root, without trusting the reporter that has them."""
+"""Verifies the chip proofs from which a shard's root was computed, without trusting reporters."""
 
 from __future__ import annotations
 
@@ -58,16 +58,16 @@ class ProofCheck:
         self._counted: dict[Epoch, set[str]] = {}
 
     async def is_needed(self, cluster_id: ClusterId, epoch: Epoch) -> bool:
-        """Whether the cluster's GPUs count in `epoch` only with proofs."""
+        """Whether the cluster's GPUs need chip proofs in order to count in `epoch`."""
         spec, _ = await self._history.spec(cluster_id, epoch)
         return required_family(spec.gpu_model, self._schedule, epoch) is not None
 
     async def admitted(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, lines: bytes
     ) -> dict[GpuId, str]:
-        """Verify the proofs in `lines`. Map each GPU of the shard that they admit to its chip's id
-        (PDI). An invalid proof admits no GPU. Raises Unavailable, ChainError, or NotFound if the
-        manifest is missing."""
+        """Verify the proofs in `lines`, and return the chip id (PDI) of each of the shard's GPUs
+        that counts. Invalid proofs are ignored. Raises NotFound if the manifest is missing,
+        Unavailable or ChainError."""
         judged = [await self._judged(line, epoch) for line in lines.splitlines()]
         valid = [proof for proof in judged if proof is not None]
         own = [proof for proof in valid if (proof.cluster_id, proof.epoch) == (cluster_id, epoch)]
@@ -79,7 +79,7 @@ class ProofCheck:
     def counted_twice(self, epoch: Epoch, pdis: list[str]) -> int:
         """Record a report's chips, and return how many of them were already counted in that hour.
 
-        Only this comparison reveals reporters that ignored another cluster's claim to a chip.
+        This catches reporters that count one chip for two clusters. No other check would notice.
         """
         counted = self._counted.setdefault(epoch, set())
         for old in sorted(self._counted)[:-_COMPARED_EPOCHS]:

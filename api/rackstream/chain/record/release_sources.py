@@ -1,8 +1,8 @@
 """The compiler's input for each contract release, which block explorers need to verify a contract.
 
 `releases/NAME.sources.xz` is compressed JSON with two keys: `compilerVersion`, and `input`, which
-is solc's standard JSON input. The creation code's metadata commits to every source and its name,
-so both are kept exactly as they were compiled.
+is solc's standard JSON input. The sources and their file names are kept exactly as they were
+compiled. The creation code contains a hash of them, so any change would fail verification.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from rackstream.errors import DeploymentError, NodeRefused, Unavailable
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 _AT_A_TIME: Final = 4
-"""Contracts that are checked at once. Public nodes limit requests."""
+"""How many contracts are checked at once. It is low because public nodes have rate limits."""
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ class HistoryMissing(Unavailable):
 async def verify(platform: Platform, source: Path | str, *, sources: bool = True) -> None:
     """Verify the deployment record against the chain. `source` names the record in errors.
 
-    Raises RecordMismatch if anything differs, or OtherLocalChain if none of its contracts exists.
+    Raises RecordMismatch if they differ, or OtherLocalChain if a local chain lacks all contracts.
     """
     found = await findings(platform, sources=sources)
     if found and await is_of_another_local_chain(platform):
@@ -100,7 +100,7 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]
     2. With `sources`: the creation code of its release has the recorded hash.
     3. With `sources`: the recorded transaction created this address, and its input is this
        creation code, followed by the recorded constructor arguments.
-    4. The addresses of other contracts in its constructor arguments are the recorded ones.
+    4. Where a constructor argument names another contract, it has that contract's recorded address.
 
     Previews (contracts that are in no release) get only check 1. That check does not show what the
     code does, so previews are accepted on local chains only.
@@ -147,8 +147,8 @@ async def past_transaction(
 ) -> Mapping[str, Any] | None:
     """Fetch a transaction as JSON-RPC returns it; None if it is not found.
 
-    Falls back to searching `block`, because nodes keep old blocks but index only recent
-    transactions (geth: 2,350,000 blocks). Raises HistoryMissing if the node lacks the block.
+    Nodes find only recent transactions by hash (geth: those of 2,350,000 blocks), but keep old
+    blocks. So `block` is searched as a fallback. Raises HistoryMissing if the node lacks it too.
     """
     try:
         if found := await client.request("eth_getTransactionByHash", [tx_hash]):

@@ -24,7 +24,7 @@ IDLE_WATTS, MAX_WATTS = 100, 700
 CUSTOMER_FUNDS_USD6 = 10**9 * USD
 
 INFERENCE_FUNDS_USD6 = 100_000 * USD
-"""The amount that each voucher customer deposits. It is also its session key's spending limit."""
+"""The deposit of each customer who pays by voucher, and also the limit of their session key."""
 
 MODEL = "rackstream-ngram"
 SLOTS = 64
@@ -76,7 +76,7 @@ def gpus_at_once(gpus: GpuSet, until_ms: int) -> int:
 def spec_of(
     model: str, region: str, count: int, price_per_gpu_usd6: int, gpus: GpuSet | None
 ) -> dict[str, bytes | int]:
-    """A specification with the power of H100s, and a PUE of 1.3 at $0.0929 per kWh.
+    """Build a specification with an H100's power draw, a PUE of 1.3, and $0.0929 per kWh.
 
     - Other costs are $0.05 per GPU-hour instead of a full rack's $0.25, because the recorded
       cluster is idle for most of a day and could not cover the higher cost at night.
@@ -102,9 +102,9 @@ def spec_of(
 
 
 def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
-    """Describe the first cluster. Its GPU count is the peak number of GPUs before `until_ms`.
+    """Describe the first cluster. It registers the peak number of GPUs before `until_ms`.
 
-    A trace's containers do not all run at once, so counting all would fail the acceptance test.
+    The trace's GPUs never run all at once, so their total number would fail the acceptance test.
     """
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)

@@ -1,16 +1,16 @@
 """Runs the whole system on one machine, for `rackstream up`.
 
 1. Start anvil (or use the node at RPC_URL) and PostgreSQL (or use DATABASE_URL). Deploy the
-   contracts and offer a cluster with the trace's GPUs. Each GPU repeats its recorded series. With
-   our own anvil, add a second live cluster and an open offering.
-2. Start reporters, agents, a language model's server, a gateway and the web pages. With our own
-   anvil the clusters went live some hours ago: catch up with the present, take the loan, and post
-   the standing offers. Then start the keeper.
-3. With `--model-server`, the gateway starts only now, for a cluster of this machine.
+   contracts and offer a cluster with the trace's GPUs. Each GPU repeats its recorded series. If
+   this command started anvil, add a second live cluster and an open offering.
+2. Start reporters, agents, a language model's server, a gateway and the web pages. If this command
+   started anvil, the chain's clock is some hours behind. In that case, catch up with the present,
+   take the loan, and post the standing offers. Then start the keeper.
+3. With `--model-server`, the gateway starts at this point instead, to serve this machine's cluster.
 4. Continue in real time (`real_time`). Processes that die are restarted.
 
-The next run continues this one with the same cluster on the same chain (`saved_run`). The hours in
-between are downtime. The reporters report them in the background.
+The next run continues this one with the same cluster on the same chain (`saved_run`). The reporters
+report the hours between the runs as downtime, in the background.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ class Options:
 
     @property
     def is_continuable(self) -> bool:
-        """Whether chain and databases are in the workspace, so that a later run can continue."""
+        """Whether a later run can resume, which needs chain and databases in the workspace."""
         return self.rpc_url is None and self.database_url is None
 
 
@@ -204,8 +204,8 @@ class _Run:
                 node.checkpoint()
 
     def _find_gpus(self) -> Hardware | str:
-        """Return this machine's GPUs, or a message if none are needed or found. Raises StateRefused
-        if a GPU of the last run is missing."""
+        """Return this machine's GPUs. If none are needed or found, return a message that says so.
+        Raises StateRefused if a GPU of the last run is missing."""
         own = self._saved and self._saved.own
         if not (own.uuids if own else self._options.sale):
             return "none is needed"

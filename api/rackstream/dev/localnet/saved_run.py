@@ -3,11 +3,11 @@
 The state folder contains the chain's newest checkpoint, the databases, the agents' outboxes and the
 gateway's prices. All are written atomically. `run.json` describes the cluster that they belong to:
 
-- `cluster` is null until the cluster is running for the first time. A run that ended before that is
-  not continued, because nobody has used it.
-- From then on every later run continues it, also after a crash.
+- `cluster` is null until the setup has finished. If a run ends during setup, the next run starts
+  afresh, because nobody has used the cluster yet.
+- Once `cluster` is set, every later run continues with that cluster, even after a crash.
 
-State that this version cannot continue is refused and not changed.
+If this version cannot use the saved state, it refuses to start and leaves the state unchanged.
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ class SavedRun:
         gpu_set_root: Merkle root of its registered GPUs, in hexadecimal.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
         second_cluster_id: The other live cluster; None in a run of an earlier version.
-        offers_expire_at: The Unix second from which a run posts the standing offers again.
-        own: The cluster of this machine's GPUs; None until a run has sold a model server's models.
+        offers_expire_at: The Unix time at which the standing offers expire and need posting again.
+        own: The cluster of this machine's GPUs. None until a run uses `--model-server`.
         second_price_usd6: As `price_usd6`, in the other cluster. Earlier versions did not save it.
     """
 
@@ -127,8 +127,8 @@ def save(workspace: Workspace, run: SavedRun, deployment: Deployment) -> None:
 def restore_record(workspace: Workspace, directory: Path) -> Deployment:
     """Restore this run's deployment record in `directory`, and return it.
 
-    An existing record that includes this run's contracts is left as it is, because it may list
-    later deployments. Any other record is replaced.
+    If the record there already includes this run's contracts, it is kept, because it may also list
+    contracts that were deployed later. Any other record is replaced.
     """
     own = deployments.load(_records(workspace), LOCAL_CHAIN_ID)
     try:

@@ -7,7 +7,7 @@ The signed statement supplements the ModelRegistry, which has only a hash of the
      "evaluations": [{"name": "MMLU", "resultHash": "0x…32 bytes"}], "statedAt": 1700000000,
      "signature": "0x…65 bytes"}
 
-Texts are signed as keccak256 of their UTF-8, lists as keccak256 of their entries.
+In the signed message, each text (as UTF-8) and each list is replaced by its keccak256 hash.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
 """Computes each distribution of a cluster's waterfall from payments, reports and specifications.
 
-`contracts/revenue/interfaces/IWaterfall.sol` defines the rules. This is an independent computation
-in fractions, to check the contract: each amount due is computed from scratch, and only the amounts
-already assigned are carried over. Amounts are in 10⁻⁶ dollars, times are Unix seconds.
+`contracts/revenue/interfaces/IWaterfall.sol` defines the rules. This module checks the contract by
+an independent computation in exact fractions. It recomputes every amount due from scratch, and
+remembers only what was already assigned. Amounts are in 10⁻⁶ dollars, times are Unix seconds.
 
 1. Add the cluster's events in their order on chain: income, reports, draws, specifications.
-2. Before each distribution, `expected` returns what every level must get.
-3. `apply` then adds what every level got according to the chain, so that one wrong distribution
-   does not make all later ones look wrong.
+2. Before each distribution, `expected` returns what each party should get.
+3. `apply` then records what each party actually got on chain. So one wrong distribution does not
+   make all later ones look wrong.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ class CostTerms:
         )
 
     def cost(self, epochs: int, energy_wh: int, gpu_seconds: int | None = None) -> Fraction:
-        """Compute the cost of `epochs` whole epochs. Energy and paid GPU time are capped at the
-        specification's maximum. Without `gpu_seconds`, all registered time is paid."""
+        """Compute the cost of `epochs` whole epochs. `gpu_seconds` is the GPU time to pay for; the
+        default is all GPUs, all the time. That time and the energy are capped at their maximum."""
         seconds = epochs * EPOCH_SECONDS
         energy = min(Fraction(energy_wh), self._max_energy_wh(seconds))
         registered = self.gpu_count * seconds
@@ -180,10 +180,10 @@ class WaterfallReplay:
             self.tranches_usd6[tranche] = self.tranches_usd6.get(tranche, 0) + amount
 
     def operator_due(self, at: int) -> tuple[int, int]:
-        """Return the final operating cost, rounded down, and the total due at `at`, rounded up.
+        """Return the operator's final cost, rounded down, and its total due at `at`, rounded up.
 
-        The final cost covers the resolved epochs: those whose energy can no longer change. The
-        total adds the maximum cost of the time after those epochs.
+        The final cost covers the resolved epochs, whose energy can no longer change. The total also
+        covers the time since then, assuming that it cost the maximum.
         """
         resolved = self._resolved(at)
         final = self._final_cost(resolved)
@@ -195,11 +195,11 @@ class WaterfallReplay:
         return math.floor(final), math.ceil(total)
 
     def next_reserve_epoch(self, at: int) -> Epoch:
-        """Return the epoch whose reserve terms would apply after an update at `at`.
+        """Return the epoch whose reserve terms the contract would switch to at time `at`.
 
         Normally this is the first epoch whose energy can still change. If the operator is paid for
-        available time, a late report can add cost to earlier epochs too. The result is then the
-        first epoch without final figures.
+        available time, it is the first epoch without final figures, if that is earlier. The reason
+        is that a late report can still add cost to such an epoch.
         """
         resolved = self._resolved(at)
         if self.pays_available_only:
@@ -251,7 +251,7 @@ class WaterfallReplay:
         return cost
 
     def _reserve_share(self, amount_usd6: int) -> tuple[int, int]:
-        """Return the reserve's part of an amount, and the rounding remainder × 10,000."""
+        """Return the reserve's part of an amount, and the remainder in 1/10,000 of a unit."""
         terms = self._reserve_terms or self.terms_at(self.first_epoch)
         share, remainder = divmod(
             amount_usd6 * terms.reserve_share_bps + self._reserve_remainder, BPS

@@ -5,9 +5,9 @@ rounded down once, at the end.
 
 Definitions:
 
-- Uptime = 1 − down / (total − excluded); GPU-weighted availability = Σ healthy GPU time / Σ
-  contracted GPU time. Cloud providers' service level agreements use the same form. The time outside
-  a GPU's service window is excluded. A GPU without samples is down.
+- Availability = Σ healthy GPU time / Σ contracted GPU time, like uptime in cloud providers' service
+  level agreements. Time outside a GPU's service window is not contracted. A GPU without samples
+  counts as down.
 - Technical utilisation = Σ busy share × covered time. The busy share is NVIDIA's GPU utilisation:
   the percentage of the sample period in which a kernel ran (NVML `nvmlUtilization_t.gpu`;
   DCGM_FI_DEV_GPU_UTIL). It says that the GPU was busy, not that the work was useful.
@@ -15,7 +15,8 @@ Definitions:
   called leakage.
 - Energy = Σ differences of a cumulative counter in millijoules (NVML
   `nvmlDeviceGetTotalEnergyConsumption`; DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION); kWh = Σ mJ / 3.6e9,
-  before PUE. A decreasing counter was reset and counts from zero, as in Prometheus' `increase`.
+  before PUE. If the counter falls, it is assumed to have restarted from zero, as in Prometheus'
+  `increase`.
 """
 
 from __future__ import annotations
@@ -157,15 +158,15 @@ def measure_gpu(
     """Sum one GPU's time and energy in [start_ms, end_ms). `samples` must be sorted by time.
 
     1. The service window w is [fromMs, untilMs) ∩ [start, end). Its length is the contracted time.
-    2. A sample covers the time until the next one if that follows within 1.5 registered intervals
-       (a late sample is jitter), otherwise one interval (a missing sample is downtime). The last
+    2. A sample covers the time until the next sample, if that follows within 1.5 registered
+       intervals. Otherwise it covers one interval, and the rest of the gap is downtime. The last
        sample covers one interval. Samples at or after `end_ms` are ignored, so later samples never
        change the figures of a closed epoch.
     3. The covered part of w is available time, unless the sample's XID is in `draining_xids`. Only
        available time counts as busy.
-    4. Energy is the difference between two consecutive samples. It counts if the later one is in
-       [start, end) and both are in [fromMs, untilMs]. A GPU's first sample adds no energy, and
-       neither does one whose predecessor is too old to be among `samples`.
+    4. Energy is the counter's increase between two consecutive samples. It counts if the later
+       sample is in [start, end) and both are in [fromMs, untilMs]. The first entry of `samples` has
+       no predecessor, so it adds no energy.
     """
     from_ms, until_ms, interval = gpu.from_ms, gpu.until_ms, gpu.sample_interval_ms
     first = max(from_ms, start_ms)
@@ -205,7 +206,7 @@ def measure(
     end_ms: int,
     gpu_rule: MeasureGpu = measure_gpu,
 ) -> Measured:
-    """Sum the time and energy of a cluster's GPUs in [start_ms, end_ms), using `gpu_rule`.
+    """Measure each GPU of a cluster in [start_ms, end_ms) with `gpu_rule`, and add the results.
 
     `samples` cover [start − LOOKBACK, end), ascending by (gpu, at) and without duplicates, as
     `canonical_samples` returns them. Samples of GPUs that are not in the set are ignored.
@@ -230,7 +231,7 @@ def epoch_figures(
         max_watts: The maximum power of one GPU, from the cluster's specification. Energy is capped
             at contracted time × max_watts (1 W × 1 ms = 1 mJ), so that a broken or forged counter
             never costs more than the hardware can draw.
-        gpu_rule: The function of the rules' version for `epoch`.
+        gpu_rule: The function that measures one GPU, under the rules in force in `epoch`.
 
     Raises:
         OutOfRange: A figure does not fit into 32 bits (more than 1,193,046 GPUs).

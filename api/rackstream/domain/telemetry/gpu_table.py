@@ -31,8 +31,8 @@ _GPU_ID: Final = slice(20, 52)
 
 
 class GpuTable:
-    """A cluster's manifest in compact form, sorted by agent and GPU id. `uuids` holds the
-    concatenated UUIDs of each page."""
+    """A cluster's manifest in compact form, sorted by agent and GPU id. The GPUs are split into
+    pages, and `uuids` has one byte string of UUIDs for each page."""
 
     def __init__(self, roster: Roster, uuids: Sequence[bytes]) -> None:
         self.roster = roster
@@ -52,7 +52,7 @@ class GpuTable:
 
     @property
     def packed_uuids(self) -> bytes:
-        """Pack the UUIDs for storage. Unlike a JSON manifest, the result never begins with `{`."""
+        """Pack the UUIDs for storage. The first byte is never `{`, so it cannot pass for JSON."""
         return _PAGE_START.join([b"", *self._uuids])
 
     def __len__(self) -> int:

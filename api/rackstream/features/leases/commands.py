@@ -264,7 +264,7 @@ async def assign(
 @_lease_argument
 @click.option("--to", type=Wallet(), required=True, help="The new holder.")
 async def transfer(run: Run, lease_id: int, to: Address) -> None:
-    """Give your lease to another account, with its unsettled refunds."""
+    """Give your lease to another account. That account also gets any refunds not yet settled."""
     from rackstream.features.leases import plans
 
     await run.send(await plans.plan_transfer(run.platform, run.address, lease_id, to))
@@ -276,7 +276,10 @@ async def transfer(run: Run, lease_id: int, to: Address) -> None:
 @click.option("--reporter", multiple=True, metavar="URL", help="A reporter; repeat it for each.")
 @click.option("--overdue", is_flag=True, help="Count hours older than 14 days as delivered.")
 async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bool) -> None:
-    """Refund a lease's missing GPU time, and pay the rest to the cluster. Keepers do so daily."""
+    """Refund the rent for undelivered GPU time, and pay the remaining rent to the cluster.
+
+    Keepers do this every day.
+    """
     from rackstream.features.leases import descriptions, plans, schemas
     from rackstream.features.leases.contract import Leases
     from rackstream.features.leases.reader.book import read_book
@@ -317,7 +320,7 @@ async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bo
 @lease.sends("end", signer="the lease's holder")
 @_lease_argument
 async def end(run: Run, lease_id: int) -> None:
-    """End your lease early. The remaining rent is refunded, less the offer's fee."""
+    """End your lease early. The remaining rent is refunded, less the fee stated in the offer."""
     from rackstream.features.leases import plans
 
     await run.send(await plans.plan_end(run.platform, run.address, lease_id))
@@ -329,9 +332,9 @@ async def end(run: Run, lease_id: int) -> None:
 @click.option("--region", help="A region, such as eu-north-1. Default: all together.")
 @click.option("--leases", "with_leases", is_flag=True, help="List the leases behind each price.")
 async def price_index(run: Run, model: str | None, region: str | None, with_leases: bool) -> None:
-    """Show the price of a GPU-hour: the median of new leases.
+    """Show the price of a GPU-hour: the median price of recent leases.
 
-    Every input is an event on chain, so anybody can compute it again.
+    The price is computed only from events on chain, so anybody can check it.
     """
     from rackstream.features.leases import schemas, tables
     from rackstream.features.leases.reader.cache import LeaseCache

@@ -24,8 +24,8 @@ class EntryKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class LedgerEntry:
-    """One transaction's change of an account's shares (`units`) and dollars. Outflows are negative.
-    For a loan, `units` are vault shares."""
+    """How one transaction changed an account's shares (`units`) and dollars. Outflows are negative.
+    For a loan to a cluster, `units` counts the loan's vault shares."""
 
     time: int
     cluster_id: ClusterId

@@ -36,7 +36,7 @@ _HEADERLESS: Final = re.compile(r"\ufeff?\d{10,16}(?:,[\d.]+){5}")
 _CODE: Final = re.compile("[A-Z]{3,5}")
 _CODES: Final = {"BITCOIN": "BTC", "XBT": "BTC", "EURO": "EUR"}
 _MIN_RATE: Final = 1_000
-"""The smallest accepted rate, in millionths. Below it, too few digits would remain."""
+"""The smallest accepted rate, in millionths. A smaller one would have under four digits."""
 
 
 def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") -> DailyRates | None:
@@ -122,7 +122,7 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
 
 
 def _pair(text: str, code: str) -> tuple[str, str] | None:
-    """Find a trading pair of currency `code` and the dollar in `text`. Returns (base, quote)."""
+    """Find a pair such as BTC-USD, for the currency `code`, in `text`. Returns (base, quote)."""
     name, dollar = text.upper().replace("XBT", "BTC"), "USD[TC]?"
     for base, quote in ((code, dollar), (dollar, code)):
         if found := re.search(rf"(?<![A-Z])({base})[-_/ ]?({quote})(?![A-Z])", name):

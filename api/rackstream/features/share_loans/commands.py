@@ -116,7 +116,7 @@ async def post_offer(
     hours: int,
     again: bool,
 ) -> None:
-    """Offer to lend against a cluster's shares. Your dollars stay with you until borrowed."""
+    """Offer to lend against a cluster's shares. You keep your dollars until somebody borrows."""
     from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft, plan_offer
 
     draft = LoanOfferDraft(
@@ -138,7 +138,7 @@ async def cancel(run: Run, offer: str) -> None:
 @cluster_argument
 @_borrower_option
 async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
-    """Admit a borrower's loan wallet, with the same details and expiry as the borrower."""
+    """Admit the wallet that holds a loan's collateral, by copying the borrower's admission."""
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.plans.borrower_plans import wallet_attestation
     from rackstream.features.shares.contract import attestation_message
@@ -164,7 +164,7 @@ async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
 async def borrow(
     run: Run, offer: str, dollars: int, shares: int | None, borrower: Address | None, again: bool
 ) -> None:
-    """Borrow from an offer. Your shares move to a loan wallet, and their income repays the loan."""
+    """Take a loan offer. Your shares become collateral, and their income repays the loan."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_borrowing
 
     context = await _open(run, run.address)
@@ -321,7 +321,7 @@ async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: 
 @share_loan.sends("pay-lender", signer="anybody")
 @click.argument("lender", type=Wallet())
 async def pay_lender(run: Run, lender: Address) -> None:
-    """Retry the repayments to a lender whose stablecoin transfer failed earlier."""
+    """Pay a lender the repayments that were held back because their transfer failed."""
     from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
 
     await _send(run, await plan_owed_payment(await _open(run, run.address), lender))

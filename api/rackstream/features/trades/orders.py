@@ -31,8 +31,8 @@ def units_of(takes: Iterable[Take]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """A market order. `amount` is in millionths of a dollar if `is_in_dollars`, else of a share.
-    `offer_id`, if set, limits it to the offer whose id begins with these digits."""
+    """A market order. `amount` is in millionths of a share, or of a dollar if `is_in_dollars`. If
+    `offer_id` is set, the order uses only the offer whose id begins with those digits."""
 
     cluster_id: int
     is_purchase: bool
@@ -52,8 +52,8 @@ class Order:
         offers: AsyncIterable[CoveredOffer],
         accepts: Callable[[Take, Sequence[Take]], Awaitable[bool]] | None = None,
     ) -> list[Take]:
-        """Take from the offers in order until the amount is reached. `accepts` checks each trade,
-        given the earlier ones."""
+        """Trade with the offers, in order, until the order is filled. The callback `accepts` gets
+        each trade and the earlier ones, and can reject the trade."""
         takes: list[Take] = []
         async for offer in offers:
             if not offer.id.hex().startswith(self.offer_id):

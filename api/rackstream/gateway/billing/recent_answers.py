@@ -1,13 +1,13 @@
 """Caches recent answers for requests that clients send again.
 
-A client whose connection breaks does not know whether its request was served. It sends the request
-again with the same key, and gets the answer that it has paid for. While the first request is being
-served, the second one waits.
+A client whose connection breaks does not know whether its request was served. It retries with the
+same idempotency key, and gets the answer that it has paid for. A retry waits while the first
+attempt is still being served.
 
-Answers are kept in memory. If the process ended between a charge and its answer, the receipt shows
-that the request is paid, and `ChargedBefore` serves it again without a charge. Each receipt pays
-for one answer only. Otherwise, an answer too large to cache could be requested again and again for
-free.
+The cache is in memory, so a crash can lose an answer that was already charged. The stored receipt
+then shows that the request is paid, and the retry is served free (`ChargedBefore`). A process
+serves each receipt only once. Otherwise, a client could get an answer that is too large to cache
+again and again for free.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from rackstream.gateway.errors import RequestKeyReused
 from rackstream.types import Address, Digest
 
 KEPT_SECONDS: Final = 600
-"""The time within which a request can be sent again. OpenAI's clients give up after ten minutes."""
+"""How long a client can retry a request. OpenAI's clients give up after ten minutes."""
 
 MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
 """Longer streams are not cached."""
@@ -31,13 +31,13 @@ MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
 _SERVED_SECONDS: Final = 3 * KEPT_SECONDS
-"""How long a served receipt is remembered: more than the longest request plus its retry window."""
+"""How long a process remembers serving a receipt. This outlasts any request and its retries."""
 
 
 @dataclass(frozen=True, slots=True)
 class RequestName:
-    """Identifies a request across retries, by the payer's key and the idempotency key (`text`).
-    Every retry has the same `receipt_id`, so it finds the first attempt's receipt."""
+    """Identifies a request across retries, by its paying key and its idempotency key, `text`. All
+    attempts have the same `receipt_id`, so a retry finds the first attempt's receipt."""
 
     payer: Address
     key: Address
@@ -69,8 +69,8 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether this process has begun to serve a request with this receipt id. Comparing
-        idempotency keys is not enough: one x402 payment can be sent with several keys."""
+        """Whether this process has begun to serve a request with this receipt id. The idempotency
+        key would not tell, because a client can resend one x402 payment under different keys."""
         return self.name.receipt_id in self._answers.served
 
     def serve(self) -> None:
@@ -138,9 +138,9 @@ class RecentAnswers:
         """The times at which this process served requests, by receipt, oldest first."""
 
     async def claim(self, name: RequestName, request_hash: Digest) -> Claim:
-        """Wait until no other request with this name is being served.
+        """Wait until no other attempt at this request is being served.
 
-        Raises RequestKeyReused if the name belongs to another request.
+        Raises RequestKeyReused if `name` was already used for a different request.
         """
         turn = self._turns.setdefault(name, _Turn())
         turn.requests += 1

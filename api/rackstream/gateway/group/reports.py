@@ -19,8 +19,8 @@ from rackstream.types import Address
 
 @dataclass(eq=False, repr=False)
 class Reports:
-    """Publishes this process's report and reads the others'. It also implements `Debtors`, through
-    which the collector sees the payers of all processes."""
+    """Publishes this process's status report, and reads those of the other processes. As a
+    `Debtors`, it tells the collector which payers owe money to any process."""
 
     store: ProcessStore
     fleet: Fleet
@@ -80,10 +80,10 @@ class Reports:
         return channel
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Record locally that a channel's vouchers are visible on chain. Other processes need no
-        notice, because they already treat each stored voucher as used."""
+        """Record in this process that a channel's vouchers are visible on chain. Other processes
+        need not be told: they treat every voucher in the database as used anyway."""
         self.accounts.mark_public(payer, key)
 
     async def refresh_all(self, payers: Collection[Address]) -> None:
-        """Refresh the payers in this process only. Other processes see the collection on chain."""
+        """Reload the payers in this process. The others learn of a collection from the chain."""
         await self.accounts.refresh_all(payers)

@@ -1,6 +1,6 @@
 """Profiles: named connections, in one file in the user's configuration folder.
 
-Only its owner can read the file, because the URL of a node often contains an access key.
+The file is readable only by the user, because node URLs often contain access keys.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from rackstream.errors import ConfigurationError
 
 @dataclass(frozen=True)
 class Profile:
-    """A named connection. `rpc_url` lists nodes, separated by commas. `deployments` is an absolute
-    folder or a URL, `account` an alias, and `apply_url` the admission page."""
+    """A named connection. `rpc_url` has comma-separated node URLs. `deployments` is an absolute
+    path or a URL. `account` is an account's alias. `apply_url` is where investors apply for
+    admission."""
 
     rpc_url: str = field(repr=False)
     chain_id: int

@@ -23,7 +23,7 @@ def rate(usd6_a_second: Fraction) -> str:
 
 
 def money(usd6: int) -> str:
-    """Format dollars and cents, or all decimals of an amount below a cent."""
+    """Format an amount as dollars and cents. Below one cent, show all decimals."""
     return price(usd6) if abs(usd6) < 10_000 else formatting.dollars(usd6)
 
 
@@ -88,7 +88,7 @@ def moment(second: int, now: int) -> str:
 
 
 def sentence(text: str) -> str:
-    """Convert a command's sentence to escaped HTML, with the pages' times and addresses."""
+    """Convert a command's message to escaped HTML, styling its times and addresses as pages do."""
     html = _TIME.sub(_written, escape(text))
     return _ADDRESS.sub(r'<code class="hash">\g<0></code>', html)
 
@@ -112,7 +112,7 @@ def _decimal(number: Fraction) -> str:
 
 
 def rates(changes: tuple[tuple[int, Fraction], ...]) -> str:
-    """Format rates for the page's script: `second:rate`, separated by spaces."""
+    """Format income rates for the page's script, as space-separated `start_time:rate` pairs."""
     return " ".join(f"{since}:{_decimal(usd6)}" for since, usd6 in changes)
 
 

@@ -49,8 +49,8 @@ async def get_nodes(
     offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Nodes to skip.")] = 0,
     limit: Annotated[int, Query(ge=1, le=1_000, description="Maximum number of nodes.")] = 100,
 ) -> NodeList:
-    """Lists the nodes by address, starting with those that send no samples. For a cluster of over
-    4,096 GPUs, the data can be 30 s old."""
+    """Lists the cluster's GPU machines (nodes). Those that send no samples come first; each group
+    is sorted by address. For a cluster of over 4,096 GPUs, the data can be 30 s old."""
     reporter, cluster = reporter_of(request), ClusterId(cluster_id)
     if root is None:
         digest = await reporter.manifests.root_at(cluster, None)

@@ -51,9 +51,9 @@ async def get_batch_ids(
     epoch: EpochPath,
     cluster_ids: ClusterIdsQuery,
 ) -> schemas.BatchIds:
-    """Lists the ids of the batches needed to compute an epoch, for all requested clusters together.
-    They hold the samples of the epoch and of the 300 s before it. Each agent's first batch that
-    declares the epoch complete is included too."""
+    """Lists the ids of the batches needed to compute an epoch, in one list for all requested
+    clusters. These are the batches with samples from the epoch or the 300 s before it, and for each
+    agent the first batch that declares the epoch complete."""
     clusters = {ClusterId(cluster_id) for cluster_id in cluster_ids}
     held = await reporter_of(request).listed_evidence.inventory(clusters, Epoch(epoch))
     return schemas.BatchIds(
@@ -70,8 +70,8 @@ async def get_batch_ids(
 async def get_batch(
     request: Request, batch_id: Annotated[HashPath, Path(alias="batchId")]
 ) -> Response:
-    """Returns a signed batch as canonical JSON. For clusters of over 4,096 GPUs, batches that were
-    already compressed into blocks must be fetched by shard."""
+    """Returns a signed batch as canonical JSON. Batches of clusters with over 4,096 GPUs are later
+    compressed together. From then on, they can be fetched only by shard."""
     wanted = parse_digest(batch_id, "batchId")
     packed = await reporter_of(request).batches.packed([wanted])
     if wanted not in packed:
@@ -89,8 +89,8 @@ async def get_signatures(
     epoch: EpochPath,
     reporter_set_id: Annotated[int, Query(alias="reporterSetId", ge=0, le=UINT32_MAX)],
 ) -> schemas.SignedRoots:
-    """Lists this reporter's signatures for an epoch. A new proposer uses them to finish a report
-    after the previous proposer failed."""
+    """Lists this reporter's signatures for an epoch. If a proposer fails, the next proposer uses
+    these signatures to finish the same report."""
     signed = await reporter_of(request).report_signer.signed_in(reporter_set_id, Epoch(epoch))
     return schemas.SignedRoots(
         signatures=[
@@ -164,7 +164,8 @@ async def post_proposal(request: Request) -> schemas.ProposalAnswer:
 
     Otherwise it answers 409 with a `reason`: `wrong-set`, `not-a-reporter`, `not-proposer`,
     `not-over`, `wrong-round`, `not-next`, `other-rules`, `omitted`, `unknown-batch`, `not-closed`,
-    `differs` or `signed-another`. If `isPassing` is true, the same proposal may succeed soon.
+    `differs` or `signed-another`. `isPassing` is true if the reason is temporary, so a retry may
+    succeed.
     """
     reporter = reporter_of(request)
     signature = await reporter.proposal_validator.answer(

@@ -4,14 +4,14 @@
      "clusters": [{"clusterId": 1, "batchIds": ["0x…", …], "sampleRoot": "0x…", "figures": "…"}],
      "signature": "0x…"}
 
-Since version 3 of the rules, `batchIds` is empty, and `"shardRoots": {"17": "0x…", …}` has the
-roots of the cluster's shards with samples.
+Since version 3 of the rules, `batchIds` is empty. Instead, `"shardRoots": {"17": "0x…", …}` gives
+the Merkle root of each shard that has samples.
 
-`rulesVersion` is the version of the rules (`api/rackstream/domain/telemetry/rules.py`) that the
-figures were computed with; default: version 1. `figures` is the packed word of
-`contracts/types/ClusterFigures.sol` in decimal. `signature` is the proposer's signature of the
-report and counts for the quorum, so a proposer can be penalised for a wrong report. The signature
-does not cover the batches, but a peer signs only if it can compute the report from them.
+`rulesVersion` is the version of the rules (`api/rackstream/domain/telemetry/rules.py`) used for the
+figures; the default is 1. `figures` is the packed word of `contracts/types/ClusterFigures.sol` in
+decimal. `signature` is the proposer's ordinary signature of the report: it counts towards the
+quorum, and makes the proposer liable for a wrong report. The batches need no signature, because a
+peer signs only if they reproduce the report.
 """
 
 from __future__ import annotations

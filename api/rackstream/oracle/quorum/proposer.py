@@ -1,17 +1,18 @@
 """Proposes reports and collects a quorum of signatures for them.
 
-A report needs signatures from more than two thirds of the n reporters: of n = 3f + 1 reporters, f
-may fail or lie. Reporters need no leader. Each one repeats these steps with the chain's state and
+A report needs signatures from more than two thirds of the n reporters: with n = 3f + 1, up to f may
+fail or lie. There is no fixed leader. Every reporter repeats these steps with the chain's state and
 its own database:
 
-1. Select the oldest finished epoch that the chain expects, with all clusters that are at this
-   epoch. Clusters whose GPU manifest is unknown are postponed, for at most a week.
+1. The chain expects each cluster's epochs in order. Select the oldest expected epoch that has
+   ended, and all clusters that are waiting for it. Clusters whose GPU manifest is unknown are
+   postponed, for at most a week.
 2. Check whose turn it is. The time after an epoch's end is divided into rounds of 60 s. In round r
    of epoch e, reporter (e + r) mod n proposes, in the order of the on-chain set. If a proposer
    fails or is refused, the next one follows after a round.
 3. Wait until the epoch is closed: every agent with a GPU in service has declared it complete, or
    120 s have passed. If an agent has declared it complete but batches are missing, ask the peers.
-4. If this reporter already promised a report in this round (before a restart), propose it again.
+4. If this reporter chose a report to sign in this round and then restarted, propose that one again.
 5. In later rounds, ask the peers for their signatures. If a report already has a quorum, its
    proposer failed before sending it: continue with step 8.
 6. Ask every peer which batches it has for the epoch, download the missing ones, validate them like
@@ -103,7 +104,6 @@ class Proposer:
         self._manifest_asked: dict[tuple[ClusterId, str], float] = {}
 
     def wake(self) -> None:
-        """Run the next iteration now: there is a new batch or block."""
         self._wake.set()
 
     async def run(self, poll_seconds: float) -> None:
@@ -173,8 +173,8 @@ class Proposer:
     ) -> bool:
         """Whether to stop waiting for the epoch's samples.
 
-        If all agents have declared it complete but batches are missing, first request those batches
-        from the peers, at most once per round.
+        If every agent says that it has sent all samples, but some batches have not arrived, this
+        first asks the peers for them. It does so at most once per round.
         """
         batches = self.epoch_batches
         if await batches.are_closed(clusters, epoch):
@@ -186,9 +186,9 @@ class Proposer:
         return await batches.are_closed(clusters, epoch)
 
     async def _is_being_sent(self, epoch: Epoch, clusters: frozenset[ClusterId]) -> bool:
-        """Whether a report with one of these clusters has a quorum and is not settled on chain yet.
+        """Whether a fully signed report for any of these clusters is still on its way to the chain.
 
-        This includes reports of the previous reporter set, which the chain accepts for an hour.
+        Reports of the previous reporter set count too, because the chain accepts them for an hour.
         """
         return any(
             report.epoch == epoch and not clusters.isdisjoint(clusters_in(report.figures))

@@ -1,7 +1,7 @@
 """The evidence that reporters use to agree on a report and to prove it.
 
-The version of the rules decides how a proposal names its samples: by batches (`listed_evidence`),
-or by shards (`sharded_evidence`).
+A proposal identifies its samples either by batch ids (`listed_evidence`) or by the Merkle roots of
+shards (`sharded_evidence`). The version of the rules decides which.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
 from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
 PARALLEL: Final = 4
-"""How many clusters are computed at once. More would monopolise the node and the database."""
+"""How many clusters are computed at once. More would monopolise the chain node and the database."""
 
 
 @dataclass(frozen=True, slots=True)
 class GpuSamples:
-    """A GPU's samples under a report's sample root, in order of time, and their Merkle proofs."""
+    """The samples of one GPU that a report covers, oldest first, and their Merkle proofs."""
 
     samples: Sequence[Sample]
     proof: Callable[[Sample], Sequence[Digest]]
@@ -49,12 +49,12 @@ class Evidence(Protocol):
     ) -> ClusterReport:
         """Compute a cluster's report from the batches that `part` names, downloading missing ones.
 
-        Unless `is_final` is set, `part` must include every batch that arrived here in time. Raises
-        ProposalRefused or NotFound.
+        `part` must include every batch that reached this reporter in time. `is_final` skips that
+        check, for a report that is already on chain. Raises ProposalRefused or NotFound.
         """
 
     async def batch_ids(self, epoch: Epoch, part: ClusterProposal) -> Sequence[Digest] | None:
-        """The ids of a cluster's batches in a proposal; None if they were merged into blocks."""
+        """The ids of a cluster's batches in a proposal. None once they are compressed together."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
         """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""

@@ -4,7 +4,7 @@ Slow clients cannot hold a connection:
 
 1. A whole request must arrive within a time limit. For the first request, the time starts when the
    connection opens. For a later request, it starts at the request's first byte.
-2. A client that stops reading is disconnected once nothing could be sent for the same time limit.
+2. If a client reads nothing of a response for that same time, it is disconnected.
 
 A slow client gets no error response, because it would not read one. The application sees a normal
 disconnection, and charges for what was sent until then.
@@ -33,16 +33,16 @@ _log = structlog.get_logger(__name__)
 PATIENCE_SECONDS: Final = 30.0
 
 _IDLE_PART: Final = 5 / 6
-"""An idle connection is closed after this fraction of the request timeout. Clients close theirs
-much sooner, so a new request rarely hits a connection that is closing."""
+"""An idle connection is closed after this fraction of the request timeout. Clients drop idle
+connections much sooner, so they rarely send a request just as the server closes one."""
 
 CLOSED: Final = "rackstream_closed"
 """The ASGI scope's key for a future that completes when the connection closes."""
 
 UPGRADE: Final = "rackstream_upgrade"
-"""The ASGI scope's key for an async function that switches protocols. Only upgrade requests have
-it. The function takes the protocol's name and an `Upgraded`, answers the request, and runs the
-protocol."""
+"""The ASGI scope of an upgrade request has an async function under this key. Call it with a
+protocol's name and an `Upgraded`. The function answers the request, then runs that protocol on the
+connection."""
 
 
 class Upgraded(Protocol):
@@ -180,7 +180,7 @@ class _TimedProtocol(HttpToolsProtocol):
         _cancel(self._write_timer)
 
     def _expect_request(self) -> None:
-        """Start the timeout. A connection's requests share one timer, which is cheaper."""
+        """Start the timeout for a request. To save work, one timer serves the whole connection."""
         self._request_due_at = self.loop.time() + self.patience_seconds
         if self._request_timer is None:
             self._check_request()
@@ -247,9 +247,10 @@ def serve(
 ) -> int:
     """Serve until SIGTERM or SIGINT. Returns the exit status: 0, or 1 after a failure.
 
-    `work` runs in the background until the last response is sent. If it fails, the server stops,
-    and a ConfigurationError is raised again. Clients that need more than `patience_seconds` to send
-    a request or to read are disconnected. `on_stop` should end endless streams.
+    `work` runs in the background until the last response is sent. If `work` fails, the server
+    stops; a ConfigurationError is then re-raised. A client is disconnected if it takes longer than
+    `patience_seconds` to send a request or to read. `on_stop` is called at shutdown, and should
+    close any streams that never end by themselves.
     """
     failures: list[BaseException] = []
 

@@ -1,7 +1,7 @@
 """Stores a group of batches in one transaction.
 
-The transaction locks its agents' rows first. Any number of processes can therefore commit at the
-same time, and each sees all earlier batches of these agents.
+The transaction first locks the database row of each batch's agent. So many processes can store
+batches concurrently, and each still sees all earlier batches of the agents that it has locked.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class AgentState:
 
     Attributes:
         epoch: The newest epoch of its samples.
-        load: The samples and batches that it has sent since it reached that epoch.
+        load: The number of samples plus batches that it has sent since that epoch's first sample.
         signed_epoch: The newest epoch of its cluster that this reporter has signed.
     """
 
@@ -110,9 +110,9 @@ class Commit:
             await self._lock(new)
 
     async def with_same_sequence(self, batches: Sequence[PackedBatch]) -> list[ReceivedBatch]:
-        """The stored batches that share agent and sequence number with any of `batches`. A batch
-        that was folded into a block is found only if both batches are in the same 5-minute
-        period."""
+        """Find stored batches with the same agent and sequence number as one of `batches`. Older
+        batches are compressed into blocks of five minutes. Of those, only the block for the given
+        batch's own time is searched."""
         if not batches:
             return []
         wanted = {(*key_of(batch), batch.sequence) for batch in batches}

@@ -65,11 +65,11 @@ class PostedLeaseOffer:
 
 @dataclass(frozen=True, slots=True)
 class LeaseBook:
-    """All offers and leases at one block, oldest first. It is shared, so do not modify it.
+    """All offers and leases at one block, oldest first. Readers share it: do not modify it.
 
     Attributes:
         passed_usd6: The rent that each cluster's waterfall has received.
-        owed_usd6: Refunds whose stablecoin transfer failed, by holder.
+        owed_usd6: The refunds that each lease holder is still owed, because their transfer failed.
     """
 
     offers: dict[Digest, PostedLeaseOffer] = field(default_factory=dict)
@@ -103,7 +103,7 @@ class LeaseBook:
         return [lease for lease in self.leases.values() if not lease.is_settled]
 
     def open_offers(self, now: int) -> list[PostedLeaseOffer]:
-        """The offers that are open at a Unix second, cheapest first."""
+        """The offers that are open at the Unix time `now`, cheapest first."""
         found = (posted for posted in self.offers.values() if posted.is_open(now))
         return sorted(found, key=lambda posted: posted.offer.price_usd6_per_gpu_hour)
 
@@ -127,7 +127,6 @@ class LeaseBook:
         return earned - self.passed_usd6.get(cluster_id, 0)
 
     def after(self, events: Iterable[DecodedEvent]) -> LeaseBook:
-        """Return a copy of the book with these events applied."""
         book = LeaseBook(
             dict(self.offers), dict(self.leases), dict(self.passed_usd6), dict(self.owed_usd6)
         )
@@ -182,7 +181,6 @@ def _rented(event: DecodedEvent, offer: LeaseOffer) -> GpuLease:
 
 
 def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
-    """Return a copy of the lease, updated by one of its events."""
     fields, tx_hash = event.fields, event.log.tx_hash
     if event.name == "KeySet":
         return replace(lease, ssh_key=fields["sshKey"])

@@ -194,11 +194,11 @@ _term_options = option_group(
 async def propose(
     run: Run, cluster_id: int, rank: int | None, principal: int, **terms: Any
 ) -> None:
-    """Propose the terms of a loan, and agree to them.
+    """Propose the terms of a loan. This counts as your consent.
 
-    Sponsor and trustee must both agree; the second does so with `consent approve`. If the sponsor
-    does not answer for 90 days, its consent is not needed. `consent execute` then opens the loan.
-    The first deposit makes the terms final.
+    Both sponsor and trustee must agree. The one who did not propose uses `consent approve`. If the
+    sponsor does not answer for 90 days, its consent is not needed. `consent execute` then opens the
+    loan. After the first deposit, the terms cannot change.
     """
     from rackstream.features.loans.plans.borrowing import WantedLoan, opening
 
@@ -221,9 +221,9 @@ async def propose(
 async def refinance(run: Run, cluster_id: int, rank: int | None, **terms: Any) -> None:
     """Propose a new loan whose deposits repay an old one. This counts as your consent.
 
-    The offering must have declared the old loan refinanceable. Sponsor and trustee must agree, and
-    the holders must vote for it. The old lenders have no say. `consent execute` then opens the new
-    loan for `loan fund`.
+    The offering's terms must allow refinancing the old loan. Sponsor, trustee and a holders' vote
+    must approve; the old lenders have no say. `consent execute` then opens the new loan, and
+    lenders can deposit with `loan fund`.
     """
     from rackstream.features.loans.plans.borrowing import refinancing
 
@@ -239,8 +239,8 @@ async def repay(
 ) -> None:
     """Repay a cluster's loan with your own money.
 
-    The loan takes no more than is owed. Interest grows by the second: to repay everything, name a
-    little more than the debt.
+    To repay everything, give a little more than the debt, because interest accrues every second.
+    You are never charged more than is owed.
     """
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, offered_vehicle_of, repaid_by
@@ -281,7 +281,7 @@ async def start_sweep(run: Run, cluster_id: int, rank: int | None, document: byt
 @loan_option
 @document_option
 async def stop_sweep(run: Run, cluster_id: int, rank: int | None, document: bytes) -> None:
-    """End a cash sweep. The loan is then ahead of its schedule, so holders get more for a time."""
+    """End a cash sweep. Holders then get more for a while, as the loan is ahead of schedule."""
     from rackstream.features.loans.plans.borrowing import sweep_cash
 
     await run.send(await sweep_cash(run.platform, run.address, cluster_id, rank, False, document))

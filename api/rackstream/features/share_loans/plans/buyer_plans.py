@@ -84,12 +84,12 @@ def _not_for_sale(position: LoanPosition) -> str | None:
 
 
 def _max_price(position: LoanPosition) -> int:
-    """Return the buyer's price limit, with a margin because interest raises the floor price."""
+    """Return the buyer's price limit. It allows for interest raising the auction's floor price."""
     return max(position.price_usd6, _with_margin(position.floor_usd6))
 
 
 def _with_margin(value: int) -> int:
-    """Add a margin of 0.1 %, which covers eight hours of interest at the highest rate."""
+    """Add a margin of 0.1 %. Even at the highest rate, that much interest takes eight hours."""
     return value + value // 1_000 + 1
 
 

@@ -1,8 +1,8 @@
 """Converts a Responses API request into a chat completion request.
 
-Settings are renamed where the two APIs differ. Unknown fields are dropped, so they cannot cause
-uncharged tokens. An unsupported field that would change the answer is rejected, and the error names
-it.
+Settings are renamed where the two APIs differ. Unknown fields are dropped, because they might make
+the model server use tokens that are not charged. If a known field is unsupported and would change
+the answer, the request is rejected with an error that names the field.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ class ResponseRequest:
     """A parsed Responses API request.
 
     Attributes:
-        chat: The fields of the chat completion that answers it.
-        settings: The settings that the response repeats.
+        chat: The fields of the equivalent chat completion request.
+        settings: The request's settings that are echoed in the response.
         has_portable_reasoning: Whether the client sends reasoning back as `encrypted_content`.
     """
 

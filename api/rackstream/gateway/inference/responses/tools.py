@@ -1,9 +1,9 @@
 """Converts Responses API tools into functions, the only tools that model servers know.
 
 1. A tool in a namespace becomes the function `namespace__name`.
-2. A custom tool, which takes free text, becomes a function with the one argument `input`. The model
-   is told its grammar, but is not forced to follow it.
-3. Tools that OpenAI defines, such as `web_search`, are left out, unless `tool_choice` demands one.
+2. A custom tool, which takes free text, becomes a function with the one argument `input`. If the
+   tool has a grammar, the model sees it but is not forced to follow it.
+3. OpenAI's built-in tools, such as `web_search`, are left out. A `tool_choice` for one is rejected.
 """
 
 from __future__ import annotations
