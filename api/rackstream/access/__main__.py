@@ -1,8 +1,8 @@
-"""`rackstream access`: opens a machine to its lessees, configured by RACKSTREAM_ACCESS_…
+"""`rackstream access`: gives lessees access to a machine. Settings: RACKSTREAM_ACCESS_…
 
-It runs until SIGTERM or SIGINT, and does not close open leases when it stops.
+It runs until SIGTERM or SIGINT. Lessees keep their access when it stops.
 
-Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+The exit status is 0 after a requested stop, 1 after a failure, and 2 for unusable settings.
 """
 
 from __future__ import annotations

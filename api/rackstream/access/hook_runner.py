@@ -1,11 +1,12 @@
-"""Calls the operator's hook until the machine's state matches the grants.
+"""Grants and revokes lessees' access to a machine, by running the operator's hook program.
 
-1. Close the leases that are over or have another holder.
+1. Revoke (close) the grants whose lease has ended or has a new holder.
 2. Take GPUs away from the leases that lose them.
-3. Open or update the others. A GPU is not handed out while another lease may still have it.
+3. Open new grants and update changed ones. A grant waits while another may still have its GPUs.
 
 A grant is saved to disk before it is opened, and deleted only after it is closed. So a restarted
-process can close every open grant. Failed calls are retried. A restart repeats every `open`.
+process knows every grant that may be open. It repeats the hook's `open` for each current grant.
+Failed calls of the hook are retried.
 """
 
 from __future__ import annotations
@@ -55,8 +56,8 @@ class HookRunner:
         self._confirmed: dict[int, AccessGrant] = {}
 
     async def apply(self, wanted: Mapping[int, AccessGrant], block: int) -> None:
-        """Call the hook for each grant that differs from `wanted`, which was read at `block`.
-        Raises OSError if the state file cannot be written."""
+        """Call the hook until the open grants match `wanted`, the grants that are due as of
+        `block`. Raises OSError if the state file cannot be written."""
         self.block = block
         for lease_id, before in list(self.opened.items()):
             grant = wanted.get(lease_id)
@@ -69,7 +70,7 @@ class HookRunner:
                 await self._open(grant)
 
     async def close_expired(self, now: int) -> None:
-        """Close the grants that have ended by a Unix second."""
+        """Close the grants that have expired at the Unix time `now`."""
         for grant in list(self.opened.values()):
             if now >= grant.until:
                 await self._close(grant)

@@ -1,13 +1,13 @@
-"""Finds who paid a cluster's inference income, exact to the unit.
+"""Finds the exact payers of a cluster's inference income. The source depends on the payment.
 
-1. Collected vouchers: the calldata of `collect` names each payer and the clusters.
-2. x402 settlements: the settler's events contain each payer's payments, from which credits are
-   subtracted. For a batch that was settled before its usage was known, the payments are in the
-   earlier transaction.
-3. Swept money: the transfers to the cluster's receiving address since the previous sweep, except
-   those of the settler.
+1. Vouchers: the calldata of `collect` names each payer and the clusters.
+2. x402 settlements: the settler contract's events list the payments. Amounts that were credited
+   back to a payer are subtracted. If a batch was settled before its usage was known, its payments
+   are listed in the settling transaction, which is earlier than the income.
+3. Money swept from the cluster's receiving address: the payers are the senders of the transfers to
+   that address since the previous sweep. Transfers that the settler made are left out.
 
-No payer is returned if the call went through another contract and the events do not name one.
+If another contract made the call, its calldata is hidden, and only events can name the payers.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class PayersReader(EventReader):
         cannot be determined.
 
         Args:
-            newest: The last block of the query; the same for all its calls.
+            newest: The last block to search. It must be the same in all calls on this instance.
 
         Raises Unavailable or ChainError.
         """
@@ -93,8 +93,8 @@ class PayersReader(EventReader):
         before: Sequence[DecodedEvent],
         newest: int,
     ) -> Mapping[Address, int]:
-        """Return the amount of x402 income from each payer, less credits. The payments are those of
-        the settler's last event before `allocated`."""
+        """Return each payer's x402 payments, less the part that was credited back. The settler's
+        last event before `allocated` identifies the payments."""
         settler_events = [
             event
             for event in self._settler.decode_logs(tx_receipt.logs)
@@ -112,7 +112,7 @@ class PayersReader(EventReader):
         return batch.income_by_payer(credits[0].fields["entries"] if credits else [])
 
     async def _settled_ahead(self, closed: DecodedEvent) -> ExactBatch:
-        """Find the x402 batch that was settled earlier and that the event `closed` completes."""
+        """Find the x402 batch whose usage was unknown at settlement, and that `closed` now ends."""
         batch_id = closed.fields["batchId"]
         async for ahead in self._events_newest_first(
             self._settler, ("SettledAhead",), self._start, closed.log.block_number,
@@ -149,9 +149,9 @@ class PayersReader(EventReader):
         return paid
 
     async def _swept_before(self, sweep: LogPosition, newest: int) -> LogPosition:
-        """Return the position of the gateway's previous sweep, or a position before all sweeps.
+        """Return the position of the same gateway's previous sweep, or one before all sweeps.
 
-        All calls share one scan of the events. Anyone can create sweeps in any number, so a
+        All calls share one scan of the events. Anyone can create any number of sweeps, so a
         separate scan for each sweep could take hours.
         """
         async with self._looking:

@@ -1,9 +1,9 @@
-"""Finds stuck payments and the calls that forward them. Anybody can send these calls.
+"""Finds three kinds of stuck payments, and the calls that free them. Anybody can send the calls.
 
-1. x402 payments at a cluster's address that were not swept (`X402Settler.sweep`). Each gateway has
-   its own address for a cluster. Gateways are found in the events; more can be named.
+1. x402 payments that still lie at a cluster's receiving address (`X402Settler.sweep`). A cluster
+   has one such address per gateway. The gateways come from past events and from the caller.
 2. x402 payments whose gateway has not reported the usage for a day (`X402Settler.passOn`).
-3. Income that the waterfall refused before (`InferencePayments.forward`).
+3. Income that the waterfall refused at the first attempt (`InferencePayments.forward`).
 
 Events only show where to look. Amounts are read from the contracts' state.
 """
@@ -38,7 +38,7 @@ class StuckPayment:
     """A payment that has not reached its cluster, and the contract call that forwards it.
 
     Attributes:
-        id: Unique, even among payments that were stuck at the same place at different times.
+        id: A unique id. A later payment that gets stuck at the same place has another id.
         place: A readable description of where it is stuck.
         contract, function, arguments: The call that forwards the payment.
         open_at: The Unix time from which `passOn` can be called; 0 for the other functions.
@@ -92,10 +92,9 @@ class StuckPaymentFinder:
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
     async def follow(self, to_block: int) -> None:
-        """Read new events up to and including `to_block`. Raises Unavailable or ChainError; the
-        next call resumes.
+        """Read new events through `to_block`. If the finder is reused, that block must be final.
 
-        If the finder is reused, pass a block that no reorganisation can remove.
+        Raises Unavailable or ChainError. The next call then continues from the saved progress.
         """
         while self._next_block <= to_block:
             last = min(self._next_block + _STEP_BLOCKS - 1, to_block)

@@ -52,7 +52,7 @@ _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
 
 _MAX_PENDING: Final = 16
-"""By default, geth and reth keep room for this many pending transactions of one account."""
+"""The most transactions pending at once. By default, geth and reth keep this many per account."""
 
 
 class NotMined(Unavailable):
@@ -133,8 +133,8 @@ class Signer:
         return receipt
 
     async def _resend_if_lost(self, client: ChainClient, step: Step, tx_hash: bytes) -> bytes:
-        """Send a step again if the node has dropped it, because later steps wait behind its nonce.
-        Returns the hash to wait for. A nonce is mined only once, so nothing is paid twice."""
+        """Resend a step if the node has dropped it, which would block all later steps. Return the
+        hash to wait for. Both copies have the same nonce, so only one can be mined."""
         with suppress(Unavailable, NodeRefused, ContractReverted):
             if not await client.is_known(tx_hash):
                 return await self._estimate_and_submit(client, step)
@@ -232,7 +232,7 @@ class Sent:
 
 
 class Observer:
-    """Callbacks during the sending of a plan, such as a confirmation. Raising stops the plan."""
+    """Callbacks for the progress of sending a plan. An exception in a callback stops the plan."""
 
     async def planned(self, plan: Plan) -> None:
         """Called before the steps of a plan are sent, and for a plan without steps."""
@@ -249,11 +249,12 @@ async def send_plan(
     deployer: Signer | None = None,
     observer: Observer | None = None,
 ) -> Sent:
-    """Simulate a plan, then send its steps. If `plan` is a planner function, it is called again
-    after each round, until it returns a plan without `later` steps.
+    """Simulate a plan, then send its steps. Raises the errors of `Signer.send`.
 
-    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. If
-    `plan.is_independent`, a reverted step does not stop the rest; StepsFailed is raised at the end.
+    `plan` may be a function that returns a plan. While its plan announces `later` steps, it is
+    called again after the current steps are mined. `deployer`, if given, signs contract creations.
+
+    If `plan.is_independent`, all steps are tried even if one reverts; StepsFailed is then raised.
     """
     observer = observer or Observer()
     sent, failures = Sent(), []

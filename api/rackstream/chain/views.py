@@ -134,7 +134,7 @@ class ClusterSpec:
 
 @dataclass(frozen=True, slots=True)
 class MeterReading:
-    """A cluster's final totals since it went live, up to `epoch` (0 if no hour is final yet)."""
+    """A cluster's lifetime totals up to `epoch`, its last final hour (0 if no hour is final)."""
 
     epoch: int
     energy_wh: int
@@ -198,8 +198,8 @@ class PostedCall:
 class StreamState:
     """The state of a share token's income stream. Mirrors IClusterShare.StreamState.
 
-    Amounts are in 2⁻⁷² × 10⁻⁶ dollars, except `funded_usd6`. `rate_per_second` is in 2⁻⁵² × 10⁻⁶
-    dollars.
+    `funded_usd6` counts 10⁻⁶ dollars. The other amounts are fixed-point numbers of that unit:
+    `rate_per_second` has 52 fractional bits, and the rest have 72.
     """
 
     funded_usd6: int
@@ -235,8 +235,8 @@ class Encumbrance:
 
 @dataclass(frozen=True, slots=True)
 class InterestState:
-    """The income that an owner's pledged shares (`units`) earn for a payee. `earned` is the
-    unclaimed part, in 2⁻⁷² × 10⁻⁶ dollars."""
+    """Pledged shares whose income goes to a payee. `units` is their amount. `earned` is their
+    unclaimed income, in 2⁻⁷² × 10⁻⁶ dollars."""
 
     units: int
     earned: int

@@ -35,10 +35,10 @@ from rackstream.types import Address, Signature
 
 
 def connected_chain_id() -> int:
-    """The chain id reported by the node that ape is connected to.
+    """Ask ape's node for its chain id. Raises WrongChain if it is not the configured id.
 
-    For a local network ape uses the configured id without asking the node. Some checks are relaxed
-    on local chains, so this id must be certain. Raises WrongChain if node and configuration differ.
+    On a local network, ape trusts the configured id. That is not enough here: some of our checks
+    are relaxed on local chains, so a public chain must never pass for a local one.
     """
     actual = int(chain.provider.make_request("eth_chainId", []), 16)
     configured = int(chain.chain_id)
@@ -48,8 +48,8 @@ def connected_chain_id() -> int:
 
 
 def node_url() -> str:
-    """Return the URL of ape's node. Raises ConfigurationError for a WebSocket URL, because ape
-    would then send its HTTP requests to a public node."""
+    """Return the URL of ape's node. Raises ConfigurationError for a WebSocket URL: given only that,
+    ape would send its HTTP requests to a public node instead of the configured one."""
     provider = chain.provider
     return require_http(str(getattr(provider, "_configured_rpc", None) or provider.http_uri))
 

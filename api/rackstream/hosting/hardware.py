@@ -26,8 +26,8 @@ _READING_SECONDS: Final = 60.0
 
 @dataclass(frozen=True)
 class Hardware:
-    """The GPUs that were found. `agent` is the `[agent]` section that measures them. `model` is the
-    driver's name for the first GPU, if known."""
+    """The GPUs that were found. `agent` has the `[agent]` settings needed to measure them. `model`
+    is the first GPU's model name according to the driver, if known."""
 
     uuids: list[str]
     agent: dict[str, str]
@@ -44,8 +44,8 @@ class Hardware:
 
 
 async def find(dcgm_url: str | None, amd_url: str | None) -> Hardware:
-    """Detect the GPUs through the exporters at the given URL, or else on this machine. Raises
-    SourceUnavailable, or ConfigurationError if no GPU is found."""
+    """Detect the GPUs through an NVIDIA (DCGM) or AMD exporter, or through NVML if no URL is given.
+    Raises SourceUnavailable, or ConfigurationError if no GPU is found."""
     if dcgm_url is not None:
         models: list[str] = []
 
@@ -67,7 +67,6 @@ async def find(dcgm_url: str | None, amd_url: str | None) -> Hardware:
 
 
 def synthetic() -> Hardware:
-    """The GPUs of the agent's generated recording."""
     uuids = [series.identity for series in self_made_trace(hours=1).series]
     return Hardware(uuids, {"source": "self-made"}, "synthetic")
 

@@ -1,11 +1,11 @@
-"""Compares accounts in the index with what their contracts report.
+"""Spot-checks the database index by comparing its accounts with the contracts.
 
 A comparison covers the account's shares, income and payment totals, and the split of its cluster's
 income. A fixed number of comparisons run per minute: half for recently changed accounts, half for
 random accounts. An account that differs is compared again until it agrees.
 
-The index has only final blocks, so it lags behind the node. The contracts are therefore read at the
-index's last block, whose state every node still has.
+The index has only final blocks, so it lags behind the node. The contracts are therefore read as of
+the index's last block. That block is recent enough that no archive node is needed.
 """
 
 from __future__ import annotations

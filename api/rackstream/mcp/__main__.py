@@ -1,7 +1,7 @@
 """`rackstream mcp`: an MCP server on standard input and output. Settings: RACKSTREAM_MCP_…
 
-Standard output carries the protocol alone; messages for people go to standard error. It ends when
-the assistant closes the connection. Exit status 2: invalid settings.
+Standard output carries only the protocol; messages for people go to standard error. The server
+exits when the assistant closes the connection. If the settings are invalid, its exit status is 2.
 """
 
 from __future__ import annotations

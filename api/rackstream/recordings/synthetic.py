@@ -2,8 +2,8 @@
 
 They are deterministic, labelled `self-made` wherever they are shown, and resemble real traces:
 
-- GPUs: a daily cycle, bursts, containers that start late, stop early and miss samples.
-- Requests: bursts, prompts of all lengths, mostly short responses.
+- GPU load has a daily cycle and bursts. Some containers start late, stop early or miss samples.
+- Requests come in bursts. Prompts have all lengths, and most responses are short.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def self_made_llm_trace(requests: int = 600, seconds: int = 300) -> LlmTrace:
 
 
 def _arrivals(chance: Random, requests: int, span_us: int) -> Iterator[int]:
-    """Yield arrival times in µs: half uniformly distributed, half in bursts that last 1 s."""
+    """Yield arrival times in µs. Half of them are spread evenly, and half come in 1 s bursts."""
     bursts = [chance.randrange(span_us) for _ in range(max(requests // 40, 1))]
     for number in range(requests):
         if number % 2:

@@ -49,8 +49,8 @@ _KEEP_PROPOSAL = insert(proposals).on_conflict_do_update(
 
 @dataclass(frozen=True, slots=True)
 class PromisedRoot:
-    """A report root that this reporter has committed to sign, with the proposal's content. The
-    reporter signs no other root for the same clusters in this round."""
+    """A report root that this reporter has promised to sign, with the proposal's content. In this
+    round, the reporter will sign no other root for the same clusters."""
 
     reporter_set_id: int
     epoch: Epoch
@@ -108,7 +108,7 @@ class AgreementStore:
             )
 
     async def promised(self, reporter_set_id: int, epoch: Epoch) -> list[PromisedRoot]:
-        """The roots that this reporter committed to sign for an epoch, signed or not, by round."""
+        """List the roots that this reporter promised to sign for an epoch, sorted by round."""
         rows = await self._database.rows(_PROMISES, set_id=reporter_set_id, epoch=epoch)
         return [record_of(PromisedRoot, row) for row in rows]
 

@@ -36,7 +36,7 @@ class PostedReport:
     block_hash: Digest
 
     def signed_reports(self) -> list[SignedReport]:
-        """Return the report once for each signature; empty if the signatures are unknown."""
+        """Return one SignedReport per signature, or an empty list if the signatures are unknown."""
         if self.round is None or self.figures is None or self.signatures is None:
             return []
         return split_signatures(
@@ -47,7 +47,7 @@ class PostedReport:
 @dataclass(frozen=True, slots=True)
 class CountedEpoch:
     """The figures that the contract accepted for a cluster's epoch, from the report with `root`.
-    `is_held` means that a dispute keeps them from becoming final."""
+    `is_held` means that a dispute prevents these figures from becoming final."""
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -66,7 +66,7 @@ class WaitingFigures:
         count: The number of such epochs.
         held_count: The number of those that are disputed.
         final_at: The Unix second from which the oldest one can become final.
-        is_held: Whether the oldest one is disputed; then none can become final.
+        is_held: Whether the oldest one is disputed. If so, the later ones must wait too.
     """
 
     cluster_id: ClusterId
@@ -190,7 +190,7 @@ class ReportStore:
         return [WaitingFigures(ClusterId(row[0]), Epoch(row[1]), *row[2:]) for row in rows]
 
     async def without_proposal(self, limit: int) -> list[tuple[Digest, Epoch]]:
-        """List the posted reports whose proposal (and thus samples) is not stored, newest first."""
+        """List the posted reports whose proposal this reporter has not stored, newest first."""
         rows = await self._database.rows(_WITHOUT_PROPOSAL, limit=limit)
         return [(Digest(row.root), Epoch(row.epoch)) for row in rows]
 

@@ -5,11 +5,11 @@
   whether the work was useful. GPUs in MIG mode lack this value and cannot be read; use a
   dcgm-exporter for them.
 - **Energy** is `nvmlDeviceGetTotalEnergyConsumption`: millijoules since the driver was loaded. GPUs
-  before Volta do not have it; their power is integrated instead, which is less accurate.
-- **XID errors** are events, received only while this process has NVML open. `sickness.py` keeps
-  those that take a GPU out of service.
-- **Vitals** (health readings) are states, not events, so they are also known after a restart, and
-  on platforms without events (virtual GPUs, Windows).
+  before Volta lack this counter. Their energy is estimated from power readings.
+- **XID errors** are the driver's error events. They arrive only while this process has NVML open.
+  `sickness.py` remembers the errors that take a GPU out of service.
+- **Vitals** are health readings. Unlike events, they can be queried at any time. So they also work
+  after a restart, and on platforms without events (virtual GPUs, Windows).
 - **Faulty GPUs.** Each GPU is opened and read by itself, with its own deadline. A GPU that fails or
   hangs counts as down, and does not affect the others.
 """
@@ -46,7 +46,7 @@ _RESET_REQUIRED = 16
 
 @dataclass(slots=True)
 class _GpuHistory:
-    """A GPU's state that survives closing NVML. `xid` is an error not yet reported."""
+    """A GPU's state that is kept when NVML is closed. `xid` is an unreported error code, or 0."""
 
     needs_power: bool = False
     xid: int = 0
@@ -231,7 +231,7 @@ class NvmlMeter:
         return reading
 
     async def _close_if_possible(self) -> bool:
-        """Close NVML, unless one of its functions is still running: that could crash."""
+        """Close NVML, unless a call to it is still running. Closing it then could cause a crash."""
         if any(gpu.calls.hangs for gpu in self._gpus):
             return False
         if not self._is_open:

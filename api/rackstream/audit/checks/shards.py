@@ -1,10 +1,11 @@
 """Recomputes a cluster's hour shard by shard, so that few shards are in memory at any time.
 
 1. Choose the shards: all, or some at random.
-2. A worker recomputes each shard from the archive's file. If that file is missing or wrong, or the
-   cluster is attested, the batches and any proofs come from the audit's folder or a reporter.
-3. Add up the shards' sums, and compute the hour's root. For shards that were not chosen, use the
-   roots that a reporter lists.
+2. A worker recomputes each shard from its file in the archive. That is not enough if the file is
+   missing or wrong, or if the cluster is attested. The batches and attestation proofs are then read
+   from the audit's folder, or downloaded from a reporter.
+3. Add up the shards' figures, and compute the hour's Merkle root. For a shard that was not chosen,
+   use the root that a reporter lists.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class _Checked(NamedTuple):
 
 
 class ShardCheck:
-    """Recomputes a cluster's hour shard by shard, for rules 3 and later."""
+    """Recomputes a cluster's hour shard by shard. Requires rules version 3 or later."""
 
     def __init__(
         self,
@@ -70,8 +71,8 @@ class ShardCheck:
 
     async def recompute(self, hour: ClusterHour, listed: Mapping[int, Digest]) -> RecomputedHour:
         """Recompute an hour. `listed` has the shards' roots according to a reporter. Raises
-        NotFound if batches or the GPUs are missing, and InvalidInput if the GPUs are not the
-        registered ones."""
+        NotFound if batches or the GPU manifest are missing, and InvalidInput if the manifest is not
+        the one on chain."""
         gpus = await self._roster(hour)
         is_attested = await self._proofs.is_needed(hour.cluster_id, hour.epoch)
         shards = sorted({*gpus.shards, *listed})

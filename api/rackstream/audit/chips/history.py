@@ -1,6 +1,7 @@
-"""Reads the chain data needed to judge a proof: an hour's reporters, and when GPUs were listed.
+"""Reads the history needed to check a GPU's attestation proof: who the reporters were in an hour,
+and in which hours a cluster's manifests listed the GPU.
 
-All methods are for epochs that have begun, and raise Unavailable or ChainError.
+All methods require an epoch that has begun, and raise Unavailable or ChainError.
 """
 
 from __future__ import annotations
@@ -76,10 +77,10 @@ class ChipHistory:
 
     async def listings(self, cluster_id: ClusterId, epoch: Epoch) -> Mapping[GpuId, Listing]:
         """Map each GPU to the unbroken range of epochs in which the cluster's manifests list it.
-        The result is empty if the cluster is not attested or not measured in `epoch`.
 
-        If nobody has a manifest, the previous listings stay in force. So withholding a manifest
-        neither frees chips for other clusters nor stops those clusters' reports.
+        The result is empty if the cluster is not attested or not measured in `epoch`. A manifest
+        that nobody can supply is skipped, and the previous one stays in force. So a cluster that
+        withholds its manifest keeps its chips, and cannot block the reports of other clusters.
         """
         cluster = await self._registry.cluster(cluster_id)
         if not 0 < cluster.first_epoch <= epoch <= (cluster.last_epoch or epoch):

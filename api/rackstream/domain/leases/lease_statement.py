@@ -22,7 +22,7 @@ def leases_domain(chain_id: int, leases: Address) -> Eip712Domain:
 
 
 class LeaseStatement(NamedTuple):
-    """States how much rented GPU time was not delivered in the hours [from_epoch, until_epoch)."""
+    """The rented GPU time that a lease did not get in the hours [from_epoch, until_epoch)."""
 
     lease_id: int
     from_epoch: Epoch

@@ -1,9 +1,10 @@
 """Encodes a payer's session key as an API key for language-model clients.
 
-Format: `rk_` and base64url of the payer (20 bytes), the session's private key (32 bytes) and a
-checksum, the first 4 bytes of keccak256 of the other 52. The checksum distinguishes a miscopied key
-from an unauthorised one. The key's limit, gateway and expiry are on chain
-(`InferencePayments.authorise`).
+An API key is `rk_` followed by three fields in base64url: the payer (20 bytes), the session's
+private key (32 bytes) and a checksum (4 bytes). The checksum is the start of the keccak256 of the
+first two fields. It tells a miscopied key from an unauthorised one.
+
+The key's spending limit, gateway and expiry are stored on chain by `InferencePayments.authorise`.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class ApiKey:
 
     @classmethod
     def parse(cls, text: str) -> ApiKey:
-        """Parse an API key. Raises BadApiKey, without quoting the text."""
+        """Parse an API key. Raises BadApiKey, whose message does not contain the key."""
         if len(text) != API_KEY_CHARS or not text.startswith(PREFIX):
             raise BadApiKey(
                 f"an API key consists of {PREFIX} and {API_KEY_CHARS - len(PREFIX)} characters"

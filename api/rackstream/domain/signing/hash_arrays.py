@@ -1,4 +1,4 @@
-"""Fast keccak256 of many equal-sized messages: a million GPUs need eight million hashes an hour."""
+"""Fast keccak256 of many equal-sized messages. A million GPUs need eight million hashes an hour."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""Fewer messages than this are hashed one by one, to avoid loading the compiler."""
+"""Smaller arrays are hashed one message at a time, to avoid loading the JIT compiler."""
 
 _RATE: Final = 17
 """The number of words that one permutation absorbs."""
@@ -21,13 +21,13 @@ _AT_ONCE: Final = 1_000
 
 
 def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
-    """The hash of each item's bytes. The items' size must be a multiple of 8."""
+    """Hash the bytes of each array item. The item size must be a multiple of 8 bytes."""
     words = np.ascontiguousarray(messages).view("<u8").reshape(-1, messages.itemsize // 8)
     return np.ascontiguousarray(keccak256_columns(words.T).T).view("V32").ravel()
 
 
 def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """Hash each column. Messages and hashes are columns of little-endian 64-bit words."""
+    """Hash each column, a message of little-endian 64-bit words. Returns a column per hash."""
     size, count = words.shape
     if count < MIN_VECTORISED or not _may_compile():
         messages = np.ascontiguousarray(words.T).view(f"V{8 * size}").ravel().tolist()

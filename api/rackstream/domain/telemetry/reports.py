@@ -29,8 +29,8 @@ _POSSESSION_FIELDS = (("operator", "address"), ("signer", "address"))
 
 
 def possession_message(domain: Eip712Domain, operator: Address, signer: Address) -> TypedMessage:
-    """Build the message in which a reporter's key confirms that it belongs to `operator`. `domain`
-    comes from `reporter_registry_domain`."""
+    """Build the message that a reporter's signing key signs to confirm that it belongs to the
+    account `operator`. `domain` comes from `reporter_registry_domain`."""
     return TypedMessage(domain, "Possession", _POSSESSION_FIELDS, (operator, signer))
 
 
@@ -56,8 +56,8 @@ def report_message(
     root: Digest,
     figures: Iterable[int],
 ) -> TypedMessage:
-    """Build the message that reporters sign. `figures` are packed words, ascending by cluster.
-    `domain` comes from `oracle_domain`."""
+    """Build the message that reporters sign. `figures` has each cluster's figures packed into one
+    word, sorted by cluster id. `domain` comes from `oracle_domain`."""
     figures_hash = keccak256(b"".join(word(packed) for packed in figures))
     values = (reporter_set_id, epoch, round_, root, figures_hash)
     return TypedMessage(domain, "Report", _REPORT_FIELDS, values)
@@ -65,7 +65,7 @@ def report_message(
 
 @dataclass(frozen=True, slots=True)
 class ClusterReport:
-    """One cluster's figures in a report, and the Merkle root of its samples (zero without any)."""
+    """One cluster's figures in a report, and its samples' Merkle root (zero if it has none)."""
 
     figures: ClusterFigures
     sample_root: Digest
@@ -120,7 +120,7 @@ class Report:
 
     @property
     def figures(self) -> list[int]:
-        """The packed words, ascending by cluster, as the contract expects them."""
+        """Each cluster's figures packed into one word, sorted by cluster id, for the contract."""
         return [cluster.figures.pack() for cluster in self.clusters]
 
     def digest(self, domain: Eip712Domain) -> Digest:
@@ -134,7 +134,6 @@ class Report:
         )
 
     def cluster(self, cluster_id: ClusterId) -> ClusterReport:
-        """One cluster's part of the report. Raises NotFound."""
         for cluster in self.clusters:
             if cluster.cluster_id == cluster_id:
                 return cluster

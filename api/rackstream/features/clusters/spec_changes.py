@@ -54,8 +54,8 @@ class Change:
         return [field for field in SPEC_FIELDS if self.after[field] != self.before[field]]
 
     def is_routine(self, ceilings: Mapping[str, int]) -> bool:
-        """Whether the trustee of a live offered cluster may make this change alone. `ceilings` has
-        the charter's upper limits for GPU count, tariff and rate, by field."""
+        """Whether the trustee of a live offered cluster may make this change alone. `ceilings` maps
+        the field names of GPU count, tariff and rate to their upper limits in the charter."""
         for field in set(self.fields) - {"gpuSetRoot", "documentsRoot"}:
             if field not in ceilings:
                 return False
@@ -93,7 +93,6 @@ def shown(field: str, spec: Spec) -> str:
 
 
 def parse_changes(changes: Sequence[str]) -> Spec:
-    """Parse `FIELD=VALUE` arguments into specification fields. Raises Malformed."""
     parsed = {}
     for change in changes:
         key, equals, value = change.partition("=")
@@ -124,11 +123,12 @@ async def prepare(
     *,
     may_be_present: bool = False,
 ) -> Change:
-    """Build a specification change that starts in the first hour that the contract allows.
+    """Build a specification change that starts in the first hour that the contract allows, but not
+    before the Unix time `not_before`.
 
-    `not_before` is a Unix time. `replaced` has pairs of old and new UUIDs; finished replacements
-    are skipped. Raises Conflict if a different change is scheduled. Raises Incoherent if nothing
-    changes (unless `may_be_present`), or if GPUs are to be replaced in an unregistered manifest.
+    `replaced` has the (old, new) UUIDs of GPUs to replace in `gpus`; finished pairs are skipped.
+    Raises Conflict if another change is scheduled. Raises Incoherent if GPUs must be replaced but
+    `gpus` is not the registered manifest, or if nothing would change and `may_be_present` is false.
     """
     known = await scheduled(platform, cluster_id)
     if known:
@@ -191,8 +191,11 @@ def _replace(
 
 
 async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
-    """Return the first epoch from which the registry accepts `spec`. It is read from the revert of
-    a simulated call for epoch 0. Raises ContractReverted if the call fails for another reason."""
+    """Return the first epoch from which the registry accepts `spec`.
+
+    This simulates a change from epoch 0, which reverts with the earliest allowed epoch. Raises
+    ContractReverted if the simulation fails for another reason.
+    """
     registry = platform.registry
     issuer = await registry.read("issuerOf", cluster_id)
     data = registry.encode("scheduleSpec", cluster_id, 0, spec)

@@ -104,7 +104,7 @@ class Facility(Contract):
         return int(await self.read("convertToAssets", vault_shares, block=block))
 
     async def claimable_usd6(self, lender: Address, *, block: At = "latest") -> int:
-        """The amount that a claim would pay `lender` now, unless it is frozen."""
+        """The amount that `lender` can claim now. The result ignores whether `lender` is frozen."""
         return int(await self.read("claimableUsd6", lender, block=block))
 
     async def claimed_usd6(self, lender: Address, *, block: At = "latest") -> int:

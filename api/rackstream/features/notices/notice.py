@@ -76,9 +76,9 @@ class Notice:
 
     Attributes:
         cluster_id: None if the notice concerns the wallet in all clusters.
-        text: A sentence or two, without text that strangers have chosen.
+        text: One or two sentences. They never quote untrusted text.
         since: The time at which the notice began to apply, if the chain records it.
-        key: Distinguishes the notice from others of its kind and cluster, including past ones.
+        key: Makes `id` unique among past and present notices of this kind and cluster.
     """
 
     kind: Kind
@@ -106,7 +106,7 @@ class Notice:
 
     @property
     def term(self) -> str:
-        """The notice as a line in an order's terms. Pages make users acknowledge warnings."""
+        """Format the notice for an order's terms. On pages, users must acknowledge a "Warning"."""
         return f"{'Warning' if self.severity else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:

@@ -117,9 +117,10 @@ async def subscribe(
 ) -> None:
     """Pay for shares of an offered cluster.
 
-    The money stays in escrow until the shares are sold. The supplier then gets an advance, which
-    you can lose, and the rest as GPUs pass a test. If your subscription would break a holding rule,
-    the command pays nothing and says how many shares you can buy.
+    Your money stays in escrow until the offering has sold its shares. The supplier then gets an
+    advance, which you can lose if the supplier does not deliver. The supplier gets the rest as GPUs
+    pass a test. If you may not hold this many shares, the command pays nothing and says how many
+    you can buy.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import (
@@ -290,8 +291,8 @@ async def cancel(run: Run, cluster_id: int) -> None:
 async def allot(run: Run, cluster_id: int) -> None:
     """Issue the shares to the investors who paid for them.
 
-    This is possible in the week after subscriptions close. If a holding rule refuses an investor,
-    remove the cause and run the command again.
+    This is possible in the week after subscriptions close. If the rules on who may hold shares
+    exclude an investor, remove the cause and run the command again.
     """
     from rackstream.chain.plan import NEXT_BLOCK
     from rackstream.features.offerings import plans
@@ -323,8 +324,9 @@ async def allot(run: Run, cluster_id: int) -> None:
 async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     """Pay the supplier what is due from the escrow.
 
-    One part is due when the shares are sold, the rest as GPUs pass the acceptance test. If a test
-    has ended, this command evaluates it first, but waits a day if the test would fail.
+    An advance is due when the shares are sold, and the rest as GPUs pass the acceptance test. If a
+    test period has ended, the command first records the result. It records a failure only a day
+    after that end, because the GPUs may still pass and a failure restarts the test.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import read_offering
@@ -354,8 +356,8 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
 async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int | None) -> None:
     """Return money that the supplier got from an offering, for example after a cancelled order.
 
-    The investors get it with `refund` once the offering has failed or its delivery date has passed.
-    Until then, sponsor and trustee can have it paid to another supplier.
+    Once the offering has failed or its delivery date has passed, investors can get this money with
+    `refund`. Until then, the sponsor and the trustee can use it to pay another supplier.
     """
     from rackstream.features.offerings import plans
 

@@ -1,4 +1,4 @@
-"""Estimates a gateway's daily transactions, to forecast its gas until it has a history."""
+"""Estimates a gateway's daily transactions. The gas forecast uses this until real data exists."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ from rackstream.gateway.billing.minimum_amounts import (
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_COLLECTIONS: Final = 24
-"""The most collections planned per day. A collection is usually worth its gas only after an hour of
-charges."""
+"""One collection an hour. A shorter time rarely brings in enough charges to be worth the gas."""
 
 
 async def planned_day(collect_seconds: float) -> PlannedDay:

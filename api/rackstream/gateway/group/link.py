@@ -1,10 +1,9 @@
 """A connection between two processes that carries many requests at once.
 
 It begins as an HTTP request that upgrades to PROTOCOL. Then both ends send frames. A frame has a
-kind, a request number and two lengths, followed by a head (a list of lines) and a body.
+kind, a request number, the lengths of head and body, the head (a list of lines), and the body.
 
-All frames of one event loop iteration are written together, so a request needs no HTTP exchange or
-system call of its own.
+To save system calls, all frames of one event loop iteration are written together.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ PROTOCOL: Final = b"rackstream-peer"
 SECRET_HEADER: Final = b"rackstream-peer"
 
 WINDOW_BYTES: Final = 256 * 1024
-"""A stream pauses while this many of its bytes have not been relayed to the client."""
+"""A streamed response pauses when this many of its bytes are still waiting to reach the client."""
 
 PING_SECONDS: Final = 2.0
 
@@ -36,7 +35,7 @@ class Kind(IntEnum):
     REQUEST = 1
     """Head: partition, method, path, query, scheme, client IP, then the headers."""
     DELIVERED = 2
-    """Head: the number of further response bytes that were relayed to the client."""
+    """Head: the number of response bytes relayed to the client since the previous such frame."""
     CLIENT_LEFT = 3
 
     # From the owner.
@@ -48,7 +47,7 @@ class Kind(IntEnum):
     """The request was not served."""
     FAILED = 8
     STOPPING = 9
-    """Send no more requests, and close the link when all are answered."""
+    """Asks the receiver to send no more requests, and to close the link when all are answered."""
 
 
 def headers_of(lines: Sequence[bytes]) -> list[tuple[bytes, bytes]]:

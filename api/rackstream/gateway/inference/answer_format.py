@@ -37,10 +37,10 @@ class AnswerFormat(Protocol):
 
 
 class CompletionFormat:
-    """Relays the server's answer, with the model's public name and the charged usage.
+    """Relays a model server's answer, with the model's public name and the charged usage.
 
-    Servers may report usage with every event. The customer gets it only on request, and only in the
-    last event, because clients add up all usage that they receive.
+    A model server may report usage in every stream event, but clients would add these reports up.
+    So the customer gets the usage only in the last event, and only if the request asked for it.
     """
 
     def __init__(self, model: str, wants_usage: bool) -> None:

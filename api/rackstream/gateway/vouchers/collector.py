@@ -1,18 +1,19 @@
 """Collects charges on chain, in batches of vouchers.
 
-1. One batch is in progress at a time. It holds the vouchers and receipts of the solvent channels
-   with the largest debts, and is stored before it is sent. Each voucher's amount is split by
-   cluster and model. No channel pays more than its uncollected charges.
+1. Only one batch is in progress at a time. It has the vouchers and receipts of the payment channels
+   that owe the most and can pay. Each voucher's amount is split by cluster and model. No channel
+   pays more than its uncollected charges. The batch is stored before it is sent.
 2. The batch is sent until it is mined and has enough confirmations. The collected amounts are read
    from its event and recorded once. If a voucher pays less than was due, the rest stays due for a
    later batch.
 3. If the contract rejects the whole batch, and none of its transactions can be mined any more, the
    batch is given up. Its receipts go into the next batch, which is half as large.
-4. A batch is formed at a fixed interval if it is worth its gas, or if its charges are old or may
-   soon be uncollectable. It is formed at once when a payer owes half of its credit limit.
+4. At a fixed interval, a batch is formed if its charges justify the gas. Less suffices for charges
+   that are old or may soon be uncollectable. A batch is formed at once when a payer owes half of
+   its credit limit.
 
-After a crash, the process continues with the stored batch. Resending a batch is safe: vouchers are
-cumulative, and each split states the amount already collected, so nothing is collected twice.
+After a crash, the process resends the stored batch. That cannot collect anything twice: vouchers
+are running totals, and the batch states how much of each voucher was collected before.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ from rackstream.types import Address, ClusterId, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_CHANNELS: Final = 200
-"""The maximum channels in a batch: about five million gas."""
+"""The most channels in a batch. Collecting this many costs about five million gas."""
 
 MAX_WORKS: Final = 256
 
@@ -117,9 +118,9 @@ class Debtors(Protocol):
 class Collector:
     """Collects the charges of one gateway. `run` is its loop.
 
-    Every `interval_seconds`, it forms a batch if the charges are worth the gas. The interval starts
-    when a batch is formed, so a slow batch does not delay the next one. A charge older than
-    `longest_wait_seconds` is collected even if it only covers the gas.
+    Every `interval_seconds`, it forms a batch if the charges are large compared with the gas cost.
+    The interval counts from when the last batch was formed, not from when it was mined. Once a
+    charge is older than `longest_wait_seconds`, it is enough that the batch covers its gas cost.
     """
 
     client: ChainClient
@@ -300,7 +301,7 @@ class Collector:
     def _is_urgent(
         self, channels: Mapping[tuple[Address, Address], object], leaves: Sequence[Leaf]
     ) -> bool:
-        """Whether to collect these channels' charges even if they only cover the gas."""
+        """Whether to collect from these channels now, even if their charges just cover the gas."""
         if self._is_credit_half_used():
             # Otherwise the payer's further requests would be rejected.
             return True
@@ -366,8 +367,8 @@ class Collector:
     async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill | None:
         """Build a channel's bill: its uncollected charges, capped by its voucher and its funds.
 
-        If the database has lost a batch, some of the charges may already be collected on chain. In
-        that case, write those charges off and return None.
+        If the database has lost the record of a batch, it lists charges that are already collected
+        on chain. In that case, remove those charges from the amount due, and return None.
         """
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6
@@ -389,8 +390,8 @@ class Collector:
         self._retry_at[channel] = now + _RETRY_SECONDS
 
     async def _root(self, leaves: Sequence[Digest]) -> Digest | None:
-        """The Merkle root of the batch's receipts. A batch that only collects the rest of earlier
-        charges has no receipts, and repeats the last batch's root."""
+        """The Merkle root of the batch's receipts. A batch has no receipts if it only collects what
+        earlier batches left unpaid; it then reuses the last batch's root."""
         if leaves:
             return merkle_root(leaves)
         last = await self.store.last()
@@ -448,11 +449,11 @@ class Collector:
 def collected_amounts(
     entries: Sequence[int], lines: Sequence[Mapping[str, Any]]
 ) -> dict[Place, int]:
-    """Decode VouchersCollected into the amount that each channel paid to each cluster and model.
+    """Decode a VouchersCollected event into what each channel paid to each cluster and model.
 
-    Each entry packs the payer, the last 40 bits of the session key, and the amount. The amount is
-    allocated to the voucher's parts in order. Vouchers that paid nothing have no entry, so entries
-    are matched by payer and key bits. These must be unique in a batch (`without_collisions`).
+    `lines` are the batch's stored bills. A bill that paid nothing has no entry in the event, so
+    entries are matched not by position, but by the payer and the session key's last 40 bits.
+    `without_collisions` keeps these unique. An entry's amount pays its bill's parts in order.
     """
     by_id = {_event_id(line["payer"], line["key"]): line for line in lines}
     collected_usd6: dict[Place, int] = {}
@@ -482,7 +483,6 @@ def without_collisions(
 
 
 def _event_id(payer: Address, key: Address) -> int:
-    """A channel's identifier in VouchersCollected."""
     return int.from_bytes(address_bytes(payer)) << 40 | int.from_bytes(address_bytes(key)[-5:])
 
 

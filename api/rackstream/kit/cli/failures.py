@@ -16,14 +16,14 @@ from rackstream.redaction import redacted
 
 @dataclass
 class Report:
-    """Holds `complete`, which adds the connection's flags to the hints in error messages."""
+    """`complete` adds the connection's flags to any command that an error message suggests."""
 
     complete: Callable[[str], str] = str
 
 
 @contextmanager
 def reported() -> Iterator[Report]:
-    """Turn expected errors into one message, with exit status 1. Others keep their traceback."""
+    """Print an expected error as one message and exit with 1. Other errors keep their traceback."""
     redact_libraries()
     report = Report()
     try:

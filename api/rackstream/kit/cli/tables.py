@@ -1,4 +1,4 @@
-"""Tables that never truncate, and never break a number. Addresses continue on the next line."""
+"""Terminal tables that never truncate a cell or split a number. Long addresses are wrapped."""
 
 from __future__ import annotations
 
@@ -70,12 +70,11 @@ def numbers(table: Table, *columns: str) -> None:
 
 
 def money(usd6: int) -> str:
-    """An exact amount: dollars and cents, and the further decimals dimmed."""
+    """Format an exact amount of dollars. Digits after the cents are dimmed."""
     cents, exact = dollars(usd6), price(usd6)
     return f"{cents}[dim]{exact.removeprefix(cents)}[/dim]"
 
 
 def gpu_hours(gpu_seconds: int) -> str:
-    """GPU-seconds as GPU-hours, rounded down."""
     hundredths = gpu_seconds // 36
     return f"{hundredths // 100:,}.{hundredths % 100:02d} GPU-h"

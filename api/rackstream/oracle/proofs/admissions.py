@@ -1,4 +1,5 @@
-"""Decides from stored proofs which GPUs of a shard count; see `domain.attestation.admission`."""
+"""Decides which GPUs of a shard have valid proofs, by the rules in
+`domain.attestation.admission`."""
 
 from __future__ import annotations
 
@@ -47,8 +48,8 @@ class Admissions:
         return required_family(spec.gpu_model, self.schedule, epoch) is not None
 
     async def fingerprints(self, cluster_id: ClusterId, epoch: Epoch) -> Callable[[int], list[int]]:
-        """Return a function that gives each shard's cache key. The key changes when new proofs,
-        claims or manifests could change which GPUs count."""
+        """Return a function that maps a shard to a cache key for its result. The key changes
+        whenever a new proof, claim to a chip or manifest could change which GPUs count."""
         if not await self.are_needed(cluster_id, epoch):
             return lambda _: []
         proofs, claims, manifests = await self.store.counts(cluster_id, epoch)
@@ -91,7 +92,7 @@ class Admissions:
         return found
 
     async def holders(self, pdis: Collection[str], epoch: Epoch) -> list[Claim]:
-        """Return each claimed chip's oldest valid claim, sorted by PDI (per-device identifier)."""
+        """Return the oldest valid claim to each of these chips, sorted by the chip's id (PDI)."""
         by_chip: dict[str, list[Claim]] = {}
         for claim in await self.store.claims(pdis, epoch, _ALL.received_before_ms):
             by_chip.setdefault(claim.pdi, []).append(claim)

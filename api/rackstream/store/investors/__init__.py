@@ -1,1 +1,1 @@
-"""Stores investors' applications for admission, and the gas that the platform pays for them."""
+"""Stores investors' applications for admission, and the gas fees paid on investors' behalf."""

@@ -17,14 +17,14 @@ from rackstream.types import Address
 Kind = Literal["admission", "loan-wallet", "dollars"]
 
 State = Literal["pending", "approved", "done", "rejected", "failed"]
-"""An application's state. An approved one becomes `done` once its transaction is final, or `failed`
-if that cannot happen."""
+"""An application's state. `approved` becomes `done` when the application's transaction is final, or
+`failed` if that transaction cannot succeed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """An application for admission or test dollars, signed by `wallet`. `recipient` is `wallet` or
-    the applicant's loan wallet. Approval fills in the attestation fields."""
+    """An application for admission or test dollars, signed by `wallet`. `recipient` is `wallet`, or
+    the applicant's loan wallet. The fields from `investor_id` on are set at approval."""
 
     code: str
     kind: Kind

@@ -1,8 +1,8 @@
-"""Reads stored sample batches, and merges ("folds") those of large clusters into blocks.
+"""Reads stored sample batches, and merges ("folds") large clusters' batches into blocks.
 
-A batch is either a row of `batches`, or part of a row of `blocks`. Folding moves it in one
-transaction, and each query reads both tables in one statement, so no query misses a batch. Only
-unfolded batches can be found by id. The modules `commits` and `history` also write these tables.
+A batch is either a row of `batches`, or part of a row of `blocks`. Folding moves a batch between
+these tables in one transaction. Queries for samples read both tables in one statement, so they
+cannot miss it. A folded batch cannot be found by id. `commits` and `history` also write here.
 """
 
 from __future__ import annotations
@@ -26,9 +26,8 @@ from rackstream.store.driver import driver, fetch
 from rackstream.types import Address, ClusterId, Digest
 
 MAX_SPAN_MS: Final = 48 * 3_600_000
-"""The maximum time between the first and last sample of a batch, which limits the rows that a query
-for a time window must examine. Writers must enforce it.
-"""
+"""The maximum time between a batch's first and last sample. Writers must enforce it, because
+queries rely on it to limit the rows that they examine."""
 
 _OVERLAPS: Final = """
 last_at_ms >= %(from)s and last_at_ms < %(until)s::bigint + %(span)s and first_at_ms < %(until)s
@@ -91,8 +90,8 @@ from taken group by shard
 
 
 class _ShardRow(NamedTuple):
-    """A row of `_OF_SHARDS`. `data` is a block's `samples`, or else packed batches. `bodies` are
-    the batches of earlier releases. The columns of the other kind of row are null."""
+    """A row of `_OF_SHARDS`. If it is a block, `data` is the block's `samples`. Otherwise it has a
+    shard's unfolded batches: packed ones in `data`, and those of earlier releases in `bodies`."""
 
     shard: int
     last_at_ms: int
@@ -156,16 +155,16 @@ class BatchStore:
     async def list_window(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
-        """List the batches that overlap a window, and each agent's first batch that declares the
-        window complete."""
+        """List the batches that overlap a window. Also list the first batch in which each agent
+        declares that it has sent all of the window's samples."""
         first = _LISTED.replace("select", "select distinct on (cluster_id, agent)")
         query = f"({_LISTED} {_OVERLAPS}) union ({first} {_DECLARES})"
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
         return [ListedBatch(*row) for row in rows]
 
     async def declarations(self, cluster_id: ClusterId, shard: int, until_ms: int) -> bytes:
-        """Each agent's first batch in a shard that declares the time before `until_ms` complete.
-        The batches are packed and concatenated."""
+        """For each agent of a shard, find its first batch that declares that it has sent all
+        samples before `until_ms`. Return these batches packed and concatenated."""
         query = f"""
             select distinct on (cluster_id, agent) packed, body, received_at_ms from batches
             where cluster_id = %(cluster)s and agent between %(low)s and %(high)s and {_DECLARES}
@@ -183,8 +182,8 @@ class BatchStore:
         *,
         signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        """Load the batches that overlap a time window, by shard. Blocks are loaded whole, so other
-        batches may be included. With `signed=False`, the blocks' signatures are not loaded."""
+        """Load the batches that overlap a time window, by shard. Blocks are loaded whole, so
+        batches outside the window can be included. `signed=False` omits the blocks' signatures."""
         rows = await self._window(
             _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )
@@ -230,8 +229,7 @@ class BatchStore:
     async def count_declared(
         self, clusters: Collection[ClusterId], at_ms: int
     ) -> dict[ClusterId, int]:
-        """Count the agents that reported up to `at_ms`, by cluster. Gaps in their data are
-        ignored."""
+        """Count each cluster's agents whose data reaches `at_ms`, even if it has gaps."""
         rows = await self._database.fetch(
             "select cluster_id, count(*) from agents where cluster_id = any(%(clusters)s::bigint[])"
             " and through_ms >= %(at)s group by cluster_id",

@@ -1,7 +1,7 @@
-"""Sorts the rows of a table into income, refunds and the rest.
+"""Classifies the rows of a table as income, refunds or other entries.
 
-A known format defines the kind of each row. In any other table, the unused cells are checked too,
-and the import stops if such a cell could change the sum.
+In a known export format, the format defines each row's kind. In any other table, the columns that
+are not imported are checked too. The import stops if one suggests that a row is not paid income.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ def undecided(column: str, text: str, row: int, doubt: str) -> TableRefused:
 def entries(
     rows: Rows, keys: list[str], form: Format, verdicts: Mapping[str, bool]
 ) -> Iterator[Entry]:
-    """Classify all rows except totals and remarks. `verdicts` maps a cell's lower-case text to
-    whether the user counts such rows as income. Raises TableRefused."""
+    """Classify all rows except totals and remarks. Raises TableRefused. `verdicts` has the user's
+    choices: it maps a lower-case cell text to whether rows with that text are income."""
     unread = rows.other_columns()
     for row, values in rows:
         cells = dict(zip(keys, map(plain_text, values), strict=True))
@@ -155,7 +155,8 @@ def _check_unread(
     verdicts: Mapping[str, bool],
     row: int,
 ) -> None:
-    """Refuse an income row if an unused cell suggests another currency or an unpaid amount."""
+    """Check an income row's cells in the columns that are not imported. Refuse the row if such a
+    cell suggests that the amount is unpaid or in another currency."""
     for name, text in cells.items():
         if not text or len(text) > _WORD_CHARS or verdicts.get(text.casefold()):
             continue

@@ -1,4 +1,4 @@
-"""Create a gateway's tables; let a database belong to any account and contract."""
+"""Create the gateway's tables, and give the columns of `identity` names that fit any service."""
 
 from __future__ import annotations
 
