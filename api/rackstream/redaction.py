@@ -21,7 +21,7 @@ _PATH: Final = re.compile(
 
 
 def host_of(url: str) -> str:
-    """The host and port of a URL, without its password and path, which may be an access key."""
+    """Return only a URL's host and port. The path is dropped too, as it may hold an access key."""
     return urlsplit(url).netloc.rpartition("@")[2]
 
 

@@ -1,7 +1,7 @@
-"""`rackstream agent check`: finds the problems that would keep an agent's samples from counting.
+"""`rackstream agent check`: finds problems that would make reporters ignore an agent's samples.
 
-It reads the GPUs once, and asks each reporter which GPUs are registered. It signs and stores
-nothing.
+It reads the GPUs once, and asks each reporter which GPUs are registered. It neither signs nor
+stores anything.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The agent to check. `agent` signs the samples; `meter` is None for a recording."""
+    """The agent to check. `agent` signs the samples. `meter` is None if it replays a recording."""
 
     settings: AgentSettings
     agent: Address

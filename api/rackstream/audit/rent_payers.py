@@ -1,7 +1,7 @@
-"""Finds who paid a cluster's rent. The waterfall only sees the Leases contract as the payer.
+"""Finds who paid a cluster's rent. The waterfall's events only name the Leases contract.
 
-Rent counts when it is settled. A fee for ending a lease counts when the lease is ended. Both are
-attributed to the account that first rented the lease, even if another account holds it now.
+Rent counts as paid when the lease is settled, and a termination fee when the lease is ended. Both
+are attributed to the original lessee, even if the lease was later passed to another account.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ class RentPayersReader(EventReader):
         ]
 
     async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
-        """Return the lessees by lease id. Reads backwards until the oldest lease in `earnings`."""
+        """Map lease ids to original lessees. Scans events back to the oldest lease in
+        `earnings`."""
         oldest = min(event.fields["leaseId"] for event in earnings)
         lessees = {}
         async for rented in self._events_newest_first(

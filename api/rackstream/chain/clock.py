@@ -1,8 +1,7 @@
 """A clock that returns the newest block's timestamp.
 
-The demo and tests run a local chain faster or slower than real time; with this clock, all services
-on the chain share its time. The clock uses its own blocking connection, so it is synchronous like
-every clock and needs no event loop.
+The demo and tests run a local chain faster or slower than real time. This clock lets all services
+follow that chain's time. It has its own blocking connection, because all clocks are synchronous.
 """
 
 from __future__ import annotations
@@ -40,8 +39,8 @@ class ChainClock:
 
     - If the node is unavailable or serves another chain, the clock stands still. Before the first
       successful reading it raises ChainUnavailable instead.
-    - The chain id is checked on every new connection, because services sign messages with this time
-      and cannot revoke them.
+    - Every new connection checks the chain id. Another chain's time would be harmful, because
+      services put the time into signed messages that they cannot revoke.
     - The clock runs backwards only if the chain is reset to an earlier block.
     """
 

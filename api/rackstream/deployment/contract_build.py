@@ -7,10 +7,10 @@ Before a compilation this module removes stale contracts from ape's cache, for t
 
 - Ape recompiles a changed source, but not the sources that import it. After a change in a library
   or a base contract, the contracts that use it would keep their old bytecode.
-- A process that read the cache before a change later writes the stale contracts back.
+- Another process may have read the cache before a change, and write its old contracts back later.
 
-A contract is stale if its source or imports changed since the last compilation. If the cache itself
-changed since then, all contracts are removed.
+A contract is stale if its source or imports changed since this module last compiled it. If
+something else has written to the cache since then, all contracts count as stale.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """`rackstream gateway` runs a gateway. Its settings are the variables RACKSTREAM_GATEWAY_…
 
 1. Read the settings and the fleet file, open the key, look up the contracts, and bind the port.
-2. Start PostgreSQL from its wheel, unless a database URL is configured.
-3. Serve. The gateway itself starts in the background and waits for the database and the node.
+2. Start the bundled PostgreSQL server, unless a database URL is configured.
+3. Serve HTTP. The rest starts in the background, once the database and the RPC node respond.
 4. On SIGTERM or SIGINT, finish the answers in progress and stop.
 
 Exit status: 0 stopped by a signal, 1 failure, 2 invalid settings.

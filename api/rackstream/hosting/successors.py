@@ -1,8 +1,7 @@
 """Registers the machine's keys on chain, and finds out when to switch to new keys.
 
-A new reporter key, agent or issuer takes effect only after a notice period. Until then the new key
-is kept in `NAME-next.json`. Each step of `apply` returns sentences that describe what is left to
-do.
+A new key of a reporter, agent or issuer takes effect only after a notice period. Until then, it is
+kept in `NAME-next.json`. The steps of `rackstream apply` here return what the user must still do.
 """
 
 from __future__ import annotations
@@ -30,8 +29,8 @@ from rackstream.kit.cli.run import Run
 
 
 def ensure_keys(config: Config) -> None:
-    """Create missing keys. Raises ConfigurationError if the key of a gateway or agent that has
-    already run is missing."""
+    """Create missing keys. Raises ConfigurationError instead if a gateway or agent has run before
+    and its key is gone."""
     for name in config.signers:
         is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
         if is_lost and name in ("gateway", "agent"):
@@ -88,8 +87,8 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
 
 
 async def become_issuer(run: Run, cluster_id: int) -> list[str]:
-    """Replace the cluster's issuer with this account, or give notice of that. Returns instructions
-    if it cannot be done yet."""
+    """Make this account the cluster's issuer, or start the notice period for that. If the change is
+    not complete, return instructions for the user."""
     platform, owner = run.platform, run.address
     authority, registry = platform.authority, platform.registry
     if (issuer := await registry.read("issuerOf", cluster_id)) == owner:

@@ -1,7 +1,7 @@
-"""The tools with which an AI assistant buys inference.
+"""The MCP tools with which an AI assistant buys inference.
 
-Results are short texts with amounts in dollars. Whatever goes wrong is a tool error with the
-reason, so that the model can correct its request or tell its user.
+Results are short texts with amounts in dollars. Every failure is returned as a tool error with its
+reason, so that the assistant can correct its request or tell its user.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ def _reporting() -> Iterator[None]:
 
 
 async def _report_progress(context: Context[Any, Any]) -> None:
-    """Tell the assistant that the call is alive, so that it can extend its time limit."""
+    """Report progress while a call runs, so that the assistant can extend its timeout."""
     for number in count(1):
         await asyncio.sleep(PROGRESS_SECONDS)
         await context.report_progress(number * PROGRESS_SECONDS, message="Waiting for the model")
@@ -148,9 +148,8 @@ class InferenceTools:
         return "\n".join(lines) or "No model can be asked at the moment."
 
     def list_clusters(self) -> str:
-        """List the GPU clusters that answer, with their operators and the limits of their
-        prices. Prices move with a cluster's load.
-        """
+        """List the GPU clusters that serve the models, with their operators and price ranges. A
+        cluster's price moves within its range, depending on its load."""
         lines = []
         for model in self._models():
             for cluster in model["clusters"]:
@@ -193,9 +192,8 @@ class InferenceTools:
             str, Field(pattern="^[0-9a-f]{32}$", description="a receipt of ask_model")
         ],
     ) -> str:
-        """Show where the money of one paid answer is now: with the cluster's operator, lenders and
-        shareholders, for example. A payment is collected some time after the answer.
-        """
+        """Show who now has the money that was paid for one answer, such as the cluster's operator,
+        lenders and shareholders. The gateway collects a payment only some time after the answer."""
         found = self._client.get(f"/v1/receipts/{receipt_id}/trace")
         receipt = Receipt.from_json(found["receipt"])
         return "\n".join(

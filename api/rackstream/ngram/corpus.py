@@ -1,6 +1,6 @@
 """Loads the text on which the language model is trained.
 
-`corpus.txt` has the documentation comments of the contracts of release 0.1.0.
+The bundled text, `corpus.txt`, consists of the doc comments of contract release 0.1.0.
 """
 
 from __future__ import annotations

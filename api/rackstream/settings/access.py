@@ -37,7 +37,7 @@ class AccessSettings(FinalitySettings):
     """The UUIDs of this machine's GPUs, separated by commas or white space."""
 
     hook: Annotated[tuple[str, ...], NoDecode, BeforeValidator(_command)] = Field(min_length=1)
-    """The hook's command line. It is run with `open` or `close` appended, and JSON as input."""
+    """The hook's command line. The service appends `open` or `close`, and sends JSON on stdin."""
 
     hook_timeout_s: int = Field(60, ge=1, le=3_600)
     """Seconds after which the hook is killed. It is then run again later."""

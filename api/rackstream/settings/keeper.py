@@ -20,7 +20,7 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     model_config = variables("RACKSTREAM_KEEPER_")
 
     data_dir: Path = Path("var/keeper")
-    """Data folder of the PostgreSQL server that the keeper starts, for this keeper alone."""
+    """Data folder of the PostgreSQL server that this keeper starts for its own use."""
 
     port: int = Field(8_300, ge=0, le=65_535)
     """Port to listen on; 0 takes a free one and logs it."""
@@ -39,16 +39,18 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     amounts accumulate."""
 
     least_coverage_bps: int = Field(12_500, ge=0, le=1_000_000)
-    """The keeper warns if a cluster's debt service coverage (DSCR) is below this, in 1/10,000."""
+    """The keeper warns if a cluster's income after running cost, divided by its loan payments
+    (DSCR), is below this. 10,000 means a ratio of 1."""
 
     close_any_auction: bool = False
-    """Also close an auction far below the cluster's book value, or while income is paused."""
+    """Close every auction that is due. By default, the keeper does not close one whose bid is far
+    below the cluster's book value, nor any during a pause of income and for a day afterwards."""
 
     reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
     """URLs of the reporters, separated by commas. The keeper needs their data to settle leases."""
 
     lease_hours: int = Field(24, ge=1, le=168)
-    """Settle a lease once this many unsettled hours are final, or once its last hour is final."""
+    """Settle a lease whenever it has this many final but unsettled hours, and after its end."""
 
     share_loan_hours: int = Field(24, ge=1, le=720)
     """Hours between two collections of the income that repays a loan against shares."""
@@ -57,8 +59,8 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """Maximum gas cost within 24 hours, in gwei; 10,000,000 gwei are 0.01 ether."""
 
     turn_s: int = Field(60, ge=0, le=3_600)
-    """Longest delay before this keeper sends a due transaction, in seconds. Each keeper picks a
-    different delay, so that only one sends it. Use 0 if there is no other keeper."""
+    """Longest delay before this keeper sends a due transaction, in seconds. Keepers pick different
+    delays, so that they do not all send the same transaction. Use 0 if there is no other keeper."""
 
     @property
     def day_wei(self) -> int:

@@ -1,15 +1,15 @@
 """Runs a private PostgreSQL server for a service, on machines where none is set up.
 
-It is the default for the demo, tests and development. In production, use your own server; the rest
-of the code does not distinguish them.
+It is the default for the demo, tests and development. In production, use your own server. The rest
+of the code treats both alike.
 
 - It uses the PostgreSQL programs installed on the machine. If there are none, or the data has
   another major version, it uses the programs in a Python wheel.
 - The server listens only on a Unix socket and trusts local connections.
 - Durability settings have PostgreSQL's defaults: a committed transaction survives a crash.
 - The server keeps running after the process that started it has ended, unless `stop` is called.
-- PostgreSQL refuses to run as root. If started as root, the wheel creates the system user
-  `pgserver` and lets it traverse the folders that contain the data and the wheel.
+- PostgreSQL refuses to run as root. So under root, the Python package creates the system user
+  `pgserver`, and lets that user traverse the folders above the data and the programs.
 """
 
 from __future__ import annotations

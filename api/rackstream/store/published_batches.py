@@ -1,8 +1,8 @@
-"""The public data of a gateway's batches: roots, transactions and leaves.
+"""Reads the public data of a gateway's payment batches: Merkle roots, leaves and transactions.
 
-A batch is published once it has a root, usually when it is formed. A batch of x402 payments that
-were settled in advance gets its root when their usage is known. Abandoned batches are not on chain
-and not published; their receipts are in a later batch.
+A batch is published once it has a root, usually when it is formed. If x402 payments were settled
+before their usage was known, their batch gets its root only when the usage is known. An abandoned
+batch is never published: it is not on chain, and its receipts move to a later batch.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from rackstream.store.database import Database
 from rackstream.types import UINT64_MAX, Address, Digest
 
 LEAVES_AT_ONCE: Final = 20_000
-"""The number of leaves per query. Paging frees the connection while a slow client reads."""
+"""Leaves per query. Reading in pages keeps a slow client from holding a database connection."""
 
 _LAST: Final = UINT64_MAX // 2
 """The largest bigint."""

@@ -1,4 +1,4 @@
-"""Finds the row that names a table's columns, and with it the separator."""
+"""Finds a table's header row, and the character that separates its cells."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
 
 HEADER_ROWS: Final = 50
-"""The number of rows in which the header is searched."""
+"""The header must be within this many rows from the top."""
 
 SEPARATORS: Final = (",", ";", "\t", "|")
 
 _SHOWN_CHARS: Final = 60
 _SHOWN_NAMES: Final = 8
 _DATA: Final = re.compile(r"\W{0,3}\d")
-"""Matches data: times, numbers and addresses begin with a digit, and names rarely do."""
+"""Matches a data cell. Times, numbers and addresses begin with a digit; column names rarely do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Header:
         row: The header's row, from 1.
         last_row: The last row before the data: the header row, or a row of units below it.
         names: All cells of the header.
-        places: Where each wanted column may be. A usable column has exactly one place.
+        places: The candidate positions of each wanted column. A usable column has exactly one.
         titles: The texts above the header.
     """
 
@@ -121,8 +121,8 @@ class Header:
         return f"column {name} is missing; the header is {self._shown}: {remedy}"
 
     def _score(self) -> tuple[bool, int, int, int]:
-        """Return a sort key. Complete headers rank highest; among them, the most usual names win.
-        Incomplete headers rank by the number of wanted columns that they have."""
+        """Rank this candidate header. Those with all required columns win, especially if they use
+        the most common column names. The others rank by how many wanted columns they have."""
         found = {places[0].index for places in self.places.values() if places}
         ranks = sum(place.rank for place in self.required)
         if self.is_complete:
@@ -149,7 +149,7 @@ class Header:
         return cls.of(first, columns)
 
     def _with_units(self, row: int, below: Sequence[str]) -> Header:
-        """Read the row below the header as units, if it has no digit in the required columns."""
+        """Treat the row below the header as units, unless a required column has a digit there."""
         if len(below) <= max(place.index for place in self.required):
             return self
         cells = "".join(below[place.index].strip(" ()[]") for place in self.required)

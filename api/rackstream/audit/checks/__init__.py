@@ -1,1 +1,1 @@
-"""Recomputes what the contracts, reporters and gateways say, and compares."""
+"""Checks what the contracts, reporters and gateways claim, by recomputing it."""

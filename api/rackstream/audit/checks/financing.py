@@ -2,8 +2,8 @@
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
 2. Each deposit into a refinancing must be paid in full to the old loan.
-3. The first bid must reach the floor, and each later bid must beat the previous one. If the cluster
-   is sold, the last bid must be the winner.
+3. Each bid must be at least 2 % above the previous one, or reach the floor if the previous one was
+   below it. If the cluster is sold, the last bidder must be the buyer, at no less than the floor.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
    holders. Compare this split with the Vehicle's event and with what each contract received.
 """
@@ -39,7 +39,8 @@ _MIN_RAISE_BPS: Final = 200
 
 @dataclass(slots=True)
 class _Loan:
-    """A replayed loan. `repaid` sums each payer's repayments outside the waterfall."""
+    """A loan, rebuilt from its events. `repaid` sums each payer's direct repayments, which did not
+    come from the cluster's income."""
 
     debt: DebtReplay = field(default_factory=DebtReplay)
     lent: int = 0
@@ -53,7 +54,7 @@ class _Financing:
     """The replayed state of a cluster's loans, by seniority, and of its last auction.
 
     Attributes:
-        owed_at_close: Each loan's debt plus its booked income, when the auction closed.
+        owed_at_close: For each loan at the auction's close: its debt plus all income booked so far.
         stated: The Vehicle's ClusterWoundUp event, which states how the price was split.
     """
 
@@ -77,7 +78,7 @@ class FinancingCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """Yield a finding per raised bid, loan and sale. Raises Unavailable or ChainError."""
+        """Yield a finding for each loan, sale and higher bid. Raises Unavailable or ChainError."""
         for cluster_id in self._clusters:
             try:
                 seller = await seller_of(self._platform, cluster_id, self._to.number)

@@ -2,12 +2,12 @@
 
 1. A report's figures and signatures are read from the transaction that posted it. More than two
    thirds of the report's reporter set must have signed.
-2. A reporter names the batches of samples behind each cluster's figures. The check verifies the
-   batches' signatures, and recomputes the figures and the samples' root. In an attested cluster,
-   every proof is verified again, and no chip may count twice.
+2. A reporter lists the sample batches behind each cluster's figures. The check verifies the
+   batches' signatures, and recomputes the figures and the samples' root. For an attested cluster,
+   it also verifies each GPU's attestation proof, and that no chip counts twice.
 3. The report's Merkle root must commit to the posted figures and to these samples.
-4. The contract must count the posted figures, without energy if they were posted too late. It may
-   count different figures only after a dispute.
+4. The contract must use the posted figures. There are two exceptions: it drops the energy from a
+   report that was posted too late, and a dispute can change the figures.
 """
 
 from __future__ import annotations
@@ -97,8 +97,8 @@ class _Posted:
 
 @dataclass(slots=True)
 class _Queue:
-    """Tracks figures until they are final, by cluster and epoch. `waiting` holds the pending
-    figures. `settled` marks the figures that a dispute's settlement changed."""
+    """Tracks figures until they are final, by cluster and epoch. `waiting` has the figures that are
+    not final yet. `settled` has the keys whose figures were changed by settling a dispute."""
 
     waiting: dict[tuple[ClusterId, Epoch], int] = field(default_factory=dict)
     settled: set[tuple[ClusterId, Epoch]] = field(default_factory=set)
@@ -371,8 +371,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Check a cluster's reported figures against a sample of its shards. No sum over the sample may
-    exceed the reported sum. This also holds for unavailable, idle and unbilled time."""
+    """Check a cluster's reported totals against the totals of some of its shards, which must not be
+    larger. This is also checked for the time that was unavailable, idle or unbilled."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}

@@ -32,7 +32,7 @@ async def catch_up(
 ) -> None:
     """Replay the past hours as fast as the reporters can process them. The keeper must be off.
 
-    Only the first lender funds the cluster's loan, which leaves the rest for users to lend.
+    Only one simulated lender funds the cluster's loan, so that users can still lend the rest.
     """
     assert opened.financing is not None, "a chain that starts in the past has an offering"
     lenders = dev_accounts.LENDERS[:1]
@@ -58,10 +58,10 @@ async def pass_downtime(
     counted: Callable[[], int],
     say: Callable[[str], None],
 ) -> None:
-    """Move the chain's clock from the end of the last run to now.
+    """Move the chain's clock from the time of the last shutdown to now.
 
-    Missed hours are reported in the background: each needs its own report, and there can be
-    thousands.
+    This does not wait until the missed hours are reported, because there can be thousands, and each
+    needs its own report.
     """
     last = epoch_at(await chain.now())
     if last - counted() <= CATCH_UP_EPOCHS and last < epoch_at(int(time.time())):

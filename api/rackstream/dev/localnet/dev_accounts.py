@@ -21,8 +21,8 @@ DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = r
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
 """If the cluster's shares are offered, ISSUER is its sponsor."""
 LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
-"""The lead agent and the transfer agent reuse other roles' accounts, because all of ape's twenty
-test accounts are taken."""
+"""These two roles share the guardian's and the compliance role's accounts, because all of ape's
+twenty test accounts are taken."""
 _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10
@@ -34,8 +34,8 @@ _HARDENED = 1 << 31
 
 @cache
 def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
-    """Derive the private key and chain code at a path (BIP-39, BIP-32). eth_account could do this,
-    but importing it takes longer than the whole set-up."""
+    """Derive the private key and chain code at a derivation path (BIP-39, BIP-32). eth_account
+    could do this, but importing it would take longer than setting up the whole chain."""
     if not path:
         seed = hashlib.pbkdf2_hmac("sha512", MNEMONIC.encode(), b"mnemonic", 2_048)
         digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
@@ -90,7 +90,7 @@ DEPOSITORS, PAYER_BY_REQUEST = CUSTOMERS[:2], CUSTOMERS[2]
 """The customers that pay inference by voucher, and the one that pays by x402."""
 REPORTERS = _accounts(_FIRST_REPORTER, tuple(f"reporter-{n}" for n in range(1, 5)))
 TRANSMITTERS = _accounts(_FIRST_TRANSMITTER, tuple(f"transmitter-{n}" for n in range(1, 5)))
-"""Accounts that pay for the reporters' transactions, in the same order."""
+"""The accounts that send and pay for the reporters' transactions, one for each reporter."""
 
 GATEWAY = Account(28, "gateway")
 """The gateway's account, named in the customers' vouchers."""

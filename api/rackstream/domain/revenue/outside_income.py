@@ -7,7 +7,7 @@
 | 2     | the number of days                            |
 | 24    | the start of keccak256(line's reference text) |
 
-The hash identifies the line, so a line whose days were changed is still recognised.
+Only the hash identifies the line. So a line is still recognised if a later file changes its days.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from rackstream.domain.signing.hashing import keccak256
 MAX_DAY: Final = 2**16 - 1
 
 _MARK: Final = bytes(letter | 0x80 for letter in b"line")
-"""The prefix of a line's payment reference. It is invalid UTF-8, so no text reference has it."""
+"""Starts the reference of a statement line. It is invalid UTF-8, so no text can start this way."""
 
 
 def line_id(reference: str) -> bytes:
@@ -31,6 +31,6 @@ def pack_line(reference: str, days: range) -> bytes:
 
 
 def unpack_line(word: bytes) -> tuple[bytes, range] | None:
-    """Decode a payment reference into a statement line's id and days; None for other kinds."""
+    """Decode a payment reference into (line id, days); None if it is not a statement line's."""
     first, count = int.from_bytes(word[4:6]), int.from_bytes(word[6:8])
     return (word[8:], range(first, first + count)) if word[:4] == _MARK and count else None

@@ -1,5 +1,5 @@
-"""The Merkle tree over a cluster's samples since version 3 of the rules. This is its definition;
-`shard_close` computes the same roots faster.
+"""Defines the Merkle tree over a cluster's samples, for rules version 3 and later. `shard_close`
+computes the same roots faster. Here, a *node* is a machine with GPUs, not a node of the tree.
 
 The tree has four levels. Each is a standard Merkle tree over the roots of the level below:
 
@@ -8,13 +8,13 @@ The tree has four levels. Each is a standard Merkle tree over the roots of the l
 3. *Shard:* its nodes that have samples (see `roster`).
 4. *Cluster:* its shards that have samples.
 
-The contracts hash sorted pairs, so the concatenated proofs of the levels are an ordinary proof.
+Pairs are sorted before hashing, so the levels' proofs can be concatenated into one ordinary proof.
 
-The tree has only samples of registered GPUs, and at most one for each GPU and time. If it included
-a discarded duplicate, anybody could use that duplicate to refute true figures.
+The tree has only samples of registered GPUs, and at most one for each GPU and time. The figures
+ignore duplicates, so a duplicate in the tree could be used to "prove" that true figures are wrong.
 
-A sample belongs to the node that its GPU is registered to in the epoch. This also holds for a
-sample that the GPU's former agent signed before the epoch.
+A sample belongs to the node to which its GPU is registered in the epoch. If the GPU has just moved,
+its samples from before the epoch belong to the new node, although the old agent signed them.
 """
 
 from __future__ import annotations

@@ -35,8 +35,8 @@ FROZEN_WHOLE: Final = 2**64 - 1
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """Return a reader of the newest block, even if not final. A command thus sees the effect of the
-    previous command."""
+    """Return a reader of the newest block, even if that is not final, so that a command sees what
+    the previous command did."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 
@@ -66,7 +66,7 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Extrapolate an amount to `now`, rounding down. An idle chain's last block can be long ago."""
+    """Extrapolate an amount to `now`, rounding down. On an idle chain, the last block is old."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6

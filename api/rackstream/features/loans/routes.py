@@ -1,4 +1,4 @@
-"""The page of a cluster's loans and consents, lenders' transactions, and their REST route."""
+"""Routes for a cluster's loans and consents: the page, wallet transactions and the REST API."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ async def _refinanceable(platform: Platform, found: LoansReading, now: int) -> l
 async def get_refinance(
     request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str = ""
 ) -> Response:
-    """The transaction that proposes to refinance a loan, with level payments."""
+    """The transaction that proposes to refinance a loan with one repaid in equal instalments."""
     platform, cluster_id = site_of(request).platform, parse_clusters(clusters)[0]
     with typed():
         number, rate_bps = parse_whole(rank, "The loan"), parse_rate(rate)
@@ -135,7 +135,8 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
 
 @routes.api("/v1/clusters/{id}/loans", "List a cluster's loans", 404)
 async def get_loans(request: Request, cluster_id: ClusterIdPath) -> LoansAnswer:
-    """Returns debt, schedule, loan to value, debt service coverage, and pending calls."""
+    """Returns the loans' debt, schedule, loan-to-value ratio and debt service coverage, and the
+    calls that wait for consent or execution."""
     cache = site_of(request).get(LoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans(reading, cluster_id)

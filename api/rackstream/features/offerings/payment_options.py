@@ -1,7 +1,7 @@
 """The options `--amount` and `--total`, for payments that have no reference on chain.
 
-A retry with `--amount` looks like a second payment. `--total` gives the sum of all the account's
-payments instead, so it is safe to repeat.
+Without a reference, a retry with `--amount` cannot be told from a second payment. `--total` is what
+the account should have paid in all. Only the missing part is sent, so a retry is safe.
 """
 
 from __future__ import annotations

@@ -68,7 +68,7 @@ async def offerings_page(request: Request, before: str = "") -> Response:
 
 @routes.wallet("/subscribe")
 async def get_subscribe(request: Request, clusters: str, shares: str = "") -> Response:
-    """The transaction that subscribes shares, or the approval that it needs first."""
+    """The transaction that subscribes for shares, or the token approval that must come first."""
     count = bare_number(shares, "share")
     if not (count.isascii() and count.isdecimal() and len(count) <= _MAX_DIGITS and int(count)):
         raise TransactionRefused("Enter a whole number of shares, such as 100.", value=shares)
@@ -93,7 +93,8 @@ async def _page(reading: BlockReader, found: OfferingReading) -> OfferingPage:
 async def get_offerings(
     request: Request, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> ListedOfferings:
-    """Offerings are sorted by cluster id. The list is empty if the deployment has no Offering."""
+    """Returns offerings, sorted by cluster id. The list is empty if the platform has no Offering
+    contract."""
     cache = site_of(request).get(OfferingCache)
     reading = await site_of(request).get(ChainReader).latest()
     offered = await cache.offered(reading)

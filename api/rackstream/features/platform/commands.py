@@ -46,7 +46,7 @@ async def services(run: Run) -> None:
     help="URL is this cluster's gateway. Default: it is your page for applying.",
 )
 async def announce(run: Run, url: str, cluster_id: int | None) -> None:
-    """Publish the signed URL of a gateway or a KYC application page in the platform file.
+    """Sign the URL of a gateway or a KYC application page, and add it to the platform file.
 
     `rackstream apply` does this automatically.
     """
@@ -67,7 +67,7 @@ async def announce(run: Run, url: str, cluster_id: int | None) -> None:
     "--hours", type=click.IntRange(1, 168), required=True, help="How long to pause: at most 168."
 )
 async def pause(run: Run, hours: int) -> None:
-    """Pause incoming money for up to seven days. Claims and withdrawals go on."""
+    """Pause incoming money for up to seven days. Claims and withdrawals remain possible."""
     from rackstream.features.platform import plans
 
     await run.send(await plans.pause(run.platform, run.address, hours * 3_600))
@@ -99,7 +99,7 @@ async def say_pauses(run: Run) -> None:
 @click.option("--to", "wallet", type=Wallet(), required=True, help="Wallet that receives them.")
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="The amount.")
 async def mint(run: Run, wallet: Address, usd6: int) -> None:
-    """Give a wallet test dollars. This works only on a platform that uses them."""
+    """Give a wallet test dollars. This works only on a platform that runs on test money."""
     from rackstream.features.platform import plans
 
     await run.send(await plans.mint(run.platform, run.address, wallet, usd6))
@@ -117,7 +117,7 @@ async def mint(run: Run, wallet: Address, usd6: int) -> None:
     help="The most that it can mint from now on.",
 )
 async def minter(run: Run, wallet: Address, usd6: int) -> None:
-    """Let an account mint test dollars, such as the faucet of `rackstream admissions`."""
+    """Allow an account to mint test dollars. The faucet of `rackstream admissions` needs this."""
     from rackstream.features.platform import plans
 
     await run.send(await plans.make_minter(run.platform, run.address, wallet, usd6))

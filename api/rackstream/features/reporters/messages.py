@@ -1,4 +1,4 @@
-"""Sentences about reporters and disputes, and for the errors of their contracts."""
+"""Messages about reporters and disputes, including explanations of their contracts' errors."""
 
 from __future__ import annotations
 

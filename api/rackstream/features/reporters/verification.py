@@ -1,11 +1,11 @@
 """Checks a reporter's answer about an epoch against the chain, without trusting the reporter.
 
 1. The contract has a report with this root, epoch and reporter set.
-2. The report's root commits to the returned figures of the cluster and to the samples' root.
+2. Under the report's Merkle root are the cluster's figures and sample root, as in the answer.
 3. The contract uses these figures, or they are pending. If it uses other figures, events on chain
    must explain why: the energy was reported too late, or there was a dispute.
-4. The report's signers, read from the transaction that posted it, are keys of registered operators.
-   The contract itself checked the quorum when the report was posted.
+4. Registered reporters signed the report. The signatures are read from the transaction that posted
+   it. Their number is not checked here, because the contract checked it then.
 5. The requested samples are included under the samples' root.
 """
 
@@ -37,8 +37,8 @@ class Check:
 
 
 class Binding(NamedTuple):
-    """The proof that a report's root commits to a cluster's figures and samples: the arguments of
-    `MetricsOracle.verifyFigures`, in order."""
+    """The Merkle proof that a report contains a cluster's figures and sample root. The fields are
+    the arguments of `MetricsOracle.verifyFigures`, in order."""
 
     root: Digest
     epoch: int
@@ -202,7 +202,8 @@ async def _check_counted(platform: Platform, bound: Binding, packed: int, from_b
 async def _check_signers(
     platform: Platform, root: Digest, transaction: Mapping[str, Any]
 ) -> list[Check]:
-    """Check that registered operators signed. Skipped if another contract posted the report."""
+    """Check that registered reporters signed the report. Skipped if it was posted through another
+    contract, because the signatures are then not in the transaction's own arguments."""
     call = posted_reports.decode_call(transaction, root)
     if call is None:
         return []

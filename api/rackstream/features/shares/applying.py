@@ -23,8 +23,8 @@ _POLL_SECONDS: Final = 2
 async def apply(
     page_url: str, signer: Signer, kind: Literal["admission", "dollars"]
 ) -> dict[str, Any]:
-    """Send an application, and wait while an approved one is mined. Returns its `code`, `state`
-    and `checkUrl`. Raises Conflict with the service's reason, or PeerUnavailable."""
+    """Send an application. If it is approved at once, wait for its transaction. Returns its `code`,
+    `state` and `checkUrl`. Raises Conflict if the service refuses, or PeerUnavailable."""
     from eth_account import Account
     from eth_account.messages import encode_defunct
 

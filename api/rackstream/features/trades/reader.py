@@ -21,14 +21,14 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 ID_DIGITS: Final = 20
-"""The number of hex digits by which users name an offer. With fewer, an attacker could search for
-another offer whose id begins the same way."""
+"""Users name an offer by this many hex digits of its id. With fewer, an attacker could craft
+another offer whose id begins with the same digits."""
 
 REAL_USD6: Final = 1_000 * UNIT
-"""The minimum size of offers and trades that set a price, so that small ones cannot move it."""
+"""Only offers and trades worth this much set a market price, so that small ones cannot move it."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
-"""An offer with a larger minimum trade sets no price, since nobody is likely to take it."""
+"""An offer whose minimum trade exceeds this sets no price, since hardly anybody can take it."""
 
 _PARALLEL: Final = 32
 
@@ -52,7 +52,7 @@ class PostedShareOffer:
 
 @dataclass(frozen=True, slots=True)
 class CoveredOffer:
-    """An open offer. Its maker can deliver, or pay for, `covered` of the shares that are left."""
+    """An open offer. `left` shares remain, and its maker has funds for `covered` of them."""
 
     id: bytes
     terms: ShareOffer
@@ -80,8 +80,8 @@ class Quotes:
     """A cluster's market prices, and its best funded public offers to sell and to buy.
 
     Attributes:
-        ask_usd6, bid_usd6: The price at which shares for REAL_USD6 can be bought, or sold.
-        last_usd6: The price of the last trade of that size. It can still be manipulated.
+        ask_usd6, bid_usd6: The price per share to buy, or sell, shares worth REAL_USD6 in total.
+        last_usd6: The price of the last trade worth that much. Such a trade can still be staged.
     """
 
     ask: CoveredOffer | None
@@ -95,8 +95,9 @@ class Quotes:
 class TradeBook:
     """All offers (oldest first) and trades, with indexes.
 
-    For each cluster, it indexes the offers that may be open, the trades, and the last trade of
-    REAL_USD6 or more. For each account, it indexes the trades and the clusters with its buy offers.
+    Indexed by cluster are the offers that may be open, the trades, and the last trade worth at
+    least REAL_USD6. Indexed by account are its trades, and the clusters in which it has offered to
+    buy.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
@@ -193,7 +194,7 @@ class ShareOfferReader:
         taker: Address | None = None,
     ) -> AsyncIterator[CoveredOffer]:
         """Yield the sell or buy offers that `taker` (default: anyone) can take, best price first. A
-        maker's balance is read only when needed, and is divided among its offers."""
+        maker's balance is read only when needed. It funds that maker's best offers first."""
         side = [
             offer
             for offer in offers
@@ -238,8 +239,8 @@ class ShareOfferReader:
         return terms.quote_usd6(smallest) <= _MAX_SMALLEST_USD6 and not 0 < limit < smallest
 
     async def covered(self, offers: Sequence[PostedShareOffer], block: At) -> list[CoveredOffer]:
-        """Compute how much of each offer its maker can fund. Sorts by cluster, then sell before buy
-        offers, funded before unfunded, public before reserved, and by price."""
+        """Compute how much of each offer its maker can fund. The sort keys are, in order: cluster,
+        sell before buy, funded before unfunded, public before reserved for one taker, price."""
         # Each maker's funds are read once, however many offers it has.
         sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(
@@ -255,7 +256,7 @@ class ShareOfferReader:
         return sorted(book, key=_rank)
 
     async def makers_funds(self, offer: ShareOffer, block: At) -> int:
-        """The seller's shares, or the buyer's dollars, that the market is able to transfer."""
+        """How many shares (or dollars, for a buy offer) the market can transfer from the maker."""
         platform, maker = self._platform, offer.maker
         cluster = await platform.registry.cluster(offer.cluster_id, block=block)
         if cluster.share is None or cluster.status is ClusterStatus.RETIRED:

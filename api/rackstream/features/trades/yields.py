@@ -1,13 +1,14 @@
 """Computes a share's price and yield. Amounts are in 10⁻⁶ dollars.
 
 1. The income is what the waterfall assigned to the holders in the last 30 days. If the cluster is
-   younger, or the index is unavailable, the period begins when the cluster went live. Income from
-   related parties is deducted. So is outside income that pays for time beyond the period.
+   younger, or the database index is unavailable, the period begins when the cluster went live.
+   Income from related parties is deducted. Income from outside the platform counts only up to its
+   latest hourly rate over the period, so that a prepayment does not inflate the yield.
 2. The price is the ask price for $1,000 of shares. Without enough offers there is no price and no
    yield. Past trades are ignored, because anybody can stage a trade for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.
-4. The write-off spreads the price of all shares over the rest of the hardware's life. It ignores
-   the reserve and the hardware's resale value.
+4. The write-off assumes that the shares' value falls evenly to zero over the rest of the hardware's
+   life. It ignores the cluster's reserve and the hardware's resale value.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class ShareYield:
 
     @property
     def write_off_bps(self) -> int | None:
-        """The hardware's yearly loss of value in basis points; None once its life has ended."""
+        """The yearly write-off, in basis points of the price; None after the hardware's life."""
         left = self.life_left_seconds
         return -(-YEAR_SECONDS * BPS // left) if left > 0 else None
 
@@ -73,10 +74,10 @@ class ShareYield:
 
 @dataclass(frozen=True, slots=True)
 class PricedCluster:
-    """A cluster with its market prices and the income figures for its yield.
+    """A cluster with its market prices, and the income figures needed for its yield.
 
-    `earlier_usd6` is the holders' cumulative income as of 30 days ago. If it is None, the yield
-    covers the whole time since the cluster went live. `income` is None until it has loaded.
+    `earlier_usd6` is the holders' total income up to 30 days ago. If it is None, the yield covers
+    the whole time since the cluster went live. `income` is None while it is still being loaded.
     """
 
     cluster: ClusterPage
@@ -93,7 +94,7 @@ class PricedCluster:
         return self.yield_at(self.price_usd6)
 
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
-        """Compute the yield at a share price; None without a price or an hour of operation."""
+        """The yield at a share price. None without a price, or in the cluster's first hour."""
         reading, now = self.cluster.reading, self.cluster.now
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):

@@ -19,11 +19,11 @@ from rackstream.store.journal import StoredReceipt
 from rackstream.types import Address, ClusterId
 
 MAX_ANSWER_SECONDS: Final = 600.0
-"""Maximum duration of an answer. It must be less than `EXPIRY_MARGIN_SECONDS`, so that the gateway
-can collect the charge before the session key or lock expires."""
+"""The longest that an answer may take. It must be less than `EXPIRY_MARGIN_SECONDS`, to leave time
+to collect the charge before the payer's session key or lock of funds expires."""
 
 VOUCHER_TIMEOUT_SECONDS: Final = 60
-"""The time that a client should wait for the acceptance of a request that is paid by voucher."""
+"""How long a client that pays by voucher should wait for the gateway to accept its request."""
 
 
 class RequestPayment(Protocol):
@@ -61,22 +61,16 @@ class RequestPayment(Protocol):
         PaymentRefused."""
 
     async def lock(self, needed: LockNeeded) -> bool:
-        """Lock the needed amount on chain, if the customer consents. Returns whether `hold` can be
-        tried again.
-
-        Raises PaymentRefused.
-        """
+        """Lock the payer's funds on chain as `needed`, if the customer has consented. Returns
+        whether `hold` can be tried again. Raises PaymentRefused."""
 
     async def prepare(self, work: Work) -> None:
         """Settle the payment now if it could expire before the answer is ready. Called before the
         model starts on the answer. Raises PaymentRefused."""
 
     async def begin(self, work: Work) -> None:
-        """Complete whatever must happen before output is sent, such as settling. Can be called
-        repeatedly.
-
-        Raises PaymentRefused.
-        """
+        """Do what must happen before any output is sent, such as settling the payment. Calling it
+        again is harmless. Raises PaymentRefused."""
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:
         """Durably record the request's cost so far. The last call says whether the answer was cut
@@ -137,10 +131,10 @@ class VoucherTooLow(PaymentRefused):
 
 
 class LockNeeded(PaymentRefused):
-    """The payer must lock funds on chain, because its unsecured debt would grow too large.
+    """The payer must lock funds on chain, or its unsecured debt would grow too large.
 
-    The gateway asks for a lock that covers `cover_usd6` until `until`, and a new voucher for
-    `cumulative_usd6`. It rejects a lock that covers less than `min_usd6`.
+    The gateway asks for a lock of `cover_usd6` that lasts to the Unix time `until`, and for a new
+    voucher of `cumulative_usd6`. It accepts a smaller lock, down to `min_usd6`.
     """
 
     def __init__(
@@ -158,6 +152,6 @@ class LockNeeded(PaymentRefused):
         self.cumulative_usd6 = cumulative_usd6
 
     def is_met_by(self, cover_usd6: int, until: int) -> bool:
-        """Whether a lock is worth its transaction: it covers the request, and lasts about as long
-        as the gateway asked for."""
+        """Whether the offered lock is worth sending. It must cover the request, and last about as
+        long as the gateway asked for."""
         return cover_usd6 >= self.min_usd6 and until >= self.until - LOCK_STEP_SECONDS

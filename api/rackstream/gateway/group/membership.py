@@ -1,17 +1,16 @@
-"""Divides the payers between the processes that serve one account.
+"""Divides the payers between the processes that together run one gateway.
 
-Payers are divided into partitions. The process that owns a partition keeps track, in memory, of
-what its payers can spend. One more partition, LEAD, has the x402 payments and the collection
-loops. Twice a second, each process:
+Payers are divided into partitions. The process that owns a partition tracks in memory what its
+payers can spend. The owner of an extra partition, LEAD, handles all x402 payments and runs the
+collection loops. Twice a second, each process:
 
-1. Publishes its report and reads those of the others (`reports`).
+1. Publishes its load and its payers' large debts, and reads those of the others (`reports`).
 2. Evicts a process that has been absent for ABSENT_SECONDS, which frees its partitions. The
    database first blocks further writes by that process (`store.database_lock`).
-3. Releases partitions above its share of the work (`balance`), but only those with nothing in
-   progress. Partitions with cached answers are released only just after a process has joined.
+3. Releases idle partitions if it has more than its share of the work (`balance`). It keeps
+   partitions with cached answers, except shortly after a new process has joined.
 4. Claims its share of the free partitions, and LEAD if that is free.
-5. Recovers the partitions that it has gained, as a single process does at its start, and then
-   serves them.
+5. Recovers the state of its new partitions, as after a restart, and then serves them.
 """
 
 from __future__ import annotations
@@ -36,8 +35,8 @@ _log = structlog.get_logger(__name__)
 STEP_SECONDS: Final = 0.5
 
 ABSENT_SECONDS: Final = 3.0
-"""A process that is absent for this long is evicted. After a database restart, a running process
-reacquires its lock within this time."""
+"""A process is evicted if it has not held its database lock for this long. That is enough time for
+a running process to get its lock back after a database restart."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -47,7 +46,7 @@ class Membership:
     Attributes:
         owned: The partitions that this process serves now.
         requests: The requests in progress, by partition.
-        recent: The requests that have arrived here from clients.
+        recent: Counts of the requests that clients sent directly to this process, by partition.
 
     It takes three callbacks. `unfinished` returns the payers with background work in progress, or
     None if unknown. `remembered` returns the payers with cached answers. `forget` drops the cached

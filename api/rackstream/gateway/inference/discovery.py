@@ -1,8 +1,8 @@
-"""Describes the paid endpoints to directories of x402 services, with an example of a request.
+"""Describes the paid endpoints to the directories that list x402 services.
 
-A directory sends an empty request, and lists the endpoint if the answer is 402 with the extension
-`bazaar`. In that extension, `info` shows how to call the endpoint, and `schema` is a JSON Schema
-that must accept `info`. The answer's payment offers are priced for the example request.
+A directory sends an empty request. It lists the endpoint if the response is a 402 with the x402
+extension `bazaar`. There, `info` has an example request, and `schema` is a JSON Schema that must
+accept `info`. The prices in the response are those of the example request.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def question_of_directory(
 ) -> bytes:
     """Return an example body to replace the empty one that x402 directories send.
 
-    Returns no body if the request carries a payment or key, so that nobody pays for the example.
+    If the request has a payment or API key, the body stays empty, so nobody pays for the example.
     """
     if any(name in headers for name in _PAYMENTS):
         return b""

@@ -1,4 +1,4 @@
-"""Compares the weights that model servers report with the statement of the model's owner."""
+"""Checks that model servers report the same weights as the model's owner has published."""
 
 from __future__ import annotations
 

@@ -1,14 +1,14 @@
 """Pays for a request with one authorisation of x402's scheme `exact`.
 
-1. The payment is settled in full before a stream's first byte, or when a whole answer is ready. It
-   is settled earlier if it could expire by then. The answer waits until the transfer is in a block,
-   but not for confirmations.
+1. The payment is settled in full just before the first byte of the answer is sent. If the
+   authorisation could expire by then, it is settled earlier. The answer waits until the transfer is
+   in a block, but not for confirmations.
 2. The cost so far is recorded before each part of the answer is sent.
-3. On `release`, the receipt's usage is recorded, and the rest is credited to the payer's balance.
-   If no answer was sent, the whole payment is credited, even if the settlement comes late.
+3. `release` records the final usage, and credits the unused part to the payer's balance. If no
+   answer was sent, the whole payment is credited, even if it is settled only later.
 
-A settlement that takes too long is reported as pending. The receipt names no session key. An
-externally settled payment is not settled again; its unused part is refunded.
+If settling takes too long, the customer is told that the payment is pending. If somebody else has
+already settled the payment, its unused part is refunded. An x402 receipt names no session key.
 """
 
 from __future__ import annotations

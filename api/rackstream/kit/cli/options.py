@@ -1,6 +1,6 @@
 """Parameter types and options that many commands share.
 
-Help and completion import this module, so it imports the rest only when a value is converted.
+Help and shell completion load this module, so slow imports wait until a value is converted.
 """
 
 from __future__ import annotations
@@ -134,9 +134,9 @@ epoch_option: Final = click.option("--epoch", type=ID, required=True, help=EPOCH
 again_option: Final = click.option(
     "--again", is_flag=True, help="Do it even if you did the same before."
 )
-"""`--again` lets the user send a plan that is marked `done_before`."""
+"""`--again` sends a plan even if it repeats an earlier action (`done_before`)."""
 
 json_option: Final = click.option(
     "--json", "is_json", is_flag=True, help="Print the result as JSON."
 )
-"""`--json`, for a command that needs no chain. A `Verb` already has it."""
+"""`--json` for commands that need no chain. Commands built as a `Verb` get it automatically."""

@@ -1,12 +1,12 @@
-"""Posts each report that has a quorum on chain once, and finalizes figures.
+"""Posts the reports that a quorum has signed, and finalizes their figures on chain.
 
 For each report with a quorum, oldest epoch first:
 
 1. If the report is on chain with `confirmations` blocks on top, mark it as settled, whoever sent
    it. Waiting for these blocks protects against reorganisations.
-2. If the chain can no longer accept the report, mark it as superseded, also after `confirmations`
-   blocks. This happens if the reporter set changed, or none of the clusters still needs the epoch.
-3. If it is on chain with fewer blocks on top, or the chain does not expect it yet, do nothing.
+2. If the contract can no longer accept the report, wait `confirmations` blocks and mark it as
+   superseded. This happens if the reporter set changed, or no cluster in it still needs the epoch.
+3. If the report still lacks confirmations, or the contract does not expect it yet, do nothing.
 4. Otherwise send it.
 
 If there is no report to send, finalize figures whose dispute window is over (`finalizer`).
@@ -59,7 +59,7 @@ class Transmitter:
             self._wake.set()
 
     async def enqueue(self, report: AgreedReport) -> None:
-        """Queue a stored report for posting, even if it was posted before a reorganisation."""
+        """Queue a stored report for posting. This also resends one that a reorganisation undid."""
         await self.sender.store.reopen(report.reporter_set_id, report.root)
         self._wake.set()
 
@@ -97,8 +97,8 @@ class Transmitter:
         self._is_idle = not unsettled and call is None
 
     async def has_forgotten(self, first_block: int) -> bool:
-        """Whether the database has lost data, as shown by a missing report that this account
-        posted."""
+        """Whether the database has lost data. The evidence for that is a report that this account
+        posted on chain, but that the database has no record of."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.sender.store.signed_with(account, nonce - 1):
@@ -138,7 +138,7 @@ class Transmitter:
         return True
 
     async def _is_due(self, report: AgreedReport) -> bool:
-        """Whether the chain expects the report now. Sending it otherwise would have no effect."""
+        """Whether the contract expects this report now. If not, sending it would have no effect."""
         epochs = (await self.watch.refresh()).next_epochs
         if all(epochs.get(cluster) != report.epoch for cluster in clusters_in(report.figures)):
             return False

@@ -1,1 +1,1 @@
-"""Challenges, the proofs of chips, and which GPUs they admit."""
+"""GPU attestation: issues challenges, checks the chips' proofs, and decides which GPUs count."""

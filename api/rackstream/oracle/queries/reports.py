@@ -63,9 +63,9 @@ class ClusterReportDetail:
     """One cluster's part of a report on chain.
 
     Attributes:
-        counted: The epoch with the figures that count.
-        bound: The packed figures in the report's Merkle tree. They differ from the counted ones if
-            the energy was reported too late, or if a dispute was settled on other figures.
+        counted: The figures that the contract uses for the epoch.
+        bound: The figures as signed in the report's Merkle tree, packed. They differ from `counted`
+            if the energy was reported too late, or if a dispute changed the figures.
         signatures: None if another contract posted the report.
         part: The cluster's batches and sample root; None while this reporter does not know them,
             or if the cluster is not in the tree.
@@ -165,11 +165,10 @@ class ReportQueries:
     async def sample_proofs(
         self, report: ClusterReportDetail, gpu: str, at_ms: int | None
     ) -> list[SampleProof]:
-        """Build the Merkle proof for a GPU's sample at `at_ms`. Without `at_ms`, prove the GPU's
-        first and last sample in service in the epoch.
+        """Build the Merkle proof for a GPU's sample at `at_ms`. Without `at_ms`, build proofs for
+        the first and last sample that the GPU took in the epoch while it was in service.
 
-        `gpu`: an id (0x and 64 hex digits) or a UUID. Raises subclasses of NotFound, Malformed or
-        Unavailable.
+        `gpu` is a UUID, or an id (0x and 64 hex digits). Raises NotFound, Malformed or Unavailable.
         """
         gpu_id = GpuId(parse_hex(gpu, "gpu", 32)) if gpu.startswith("0x") else gpu_id_of(gpu)
         cluster_id, epoch, part = report.counted.cluster_id, report.counted.epoch, report.part
@@ -194,8 +193,8 @@ class ReportQueries:
     async def _ends(
         self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
-        """Return a GPU's first and last in-service sample of the epoch. The difference of their
-        energy counters includes no energy from outside the epoch."""
+        """Return a GPU's first and last sample from its time in service in the epoch. So all energy
+        that was counted between the two belongs to this epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)

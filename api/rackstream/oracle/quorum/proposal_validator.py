@@ -1,12 +1,12 @@
 """Validates a peer's proposal and answers with a signature or the reason for a refusal.
 
-A reporter signs a proposal only if all of these conditions hold. The refusal's reason is in
-parentheses; those marked * are temporary, and the proposer asks again.
+A reporter signs a proposal only if all of these conditions hold. In parentheses is the reason that
+it gives if a condition fails. Reasons marked * are temporary, and the proposer asks again.
 
 1. The proposal is for the current set of reporters (`wrong-set`*), one of them signed it
    (`not-a-reporter`), and it is that reporter's turn (`not-proposer`).
-2. The epoch is over by this reporter's clock (`not-over`*). The round differs from this reporter's
-   by at most one, because clocks differ (`wrong-round`*).
+2. The epoch is over by this reporter's clock (`not-over`*). The proposal's round is within one of
+   this reporter's current round, which allows for clock differences (`wrong-round`*).
 3. The epoch is the next one that the chain expects from each cluster (`not-next`).
 4. The proposal was computed with the version of the rules that this reporter uses for the epoch
    (`other-rules`).
@@ -102,7 +102,7 @@ class ProposalValidator:
         return signature
 
     async def _snapshot_for(self, proposal: Proposal) -> ChainSnapshot:
-        """Return the chain's state, refreshed if the cached one would refuse the proposal."""
+        """Return the chain's cached state. Refresh it first if the proposal does not fit it."""
         snapshot = self.watch.current()
         if (
             snapshot.reporter_set_id != proposal.reporter_set_id

@@ -28,9 +28,9 @@ class ProofExchange:
     async def download(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest, peer: Peer
     ) -> bytes:
-        """Download a shard root's missing proofs from `peer`, and store them.
+        """Download and store the missing attestation proofs that `peer` used for a shard's root.
 
-        Returns the concatenated ids of all the root's proofs. Raises Unavailable or Malformed.
+        Returns the ids of all proofs that it used, concatenated. Raises Unavailable or Malformed.
         """
         named = await peer.proof_ids(cluster_id, epoch, shard, root)
         ids = set(split_roots(named))

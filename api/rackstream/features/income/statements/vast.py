@@ -1,4 +1,4 @@
-"""Reads Vast.ai's earnings. The host's name and address in the file are never read."""
+"""Reads a host's earnings export from Vast.ai. The host's name and address in it are ignored."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ def is_vast(start: Sequence[str]) -> bool:
 
 
 def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[Line], Summary]:
-    """Read the earnings of the machine ids `own`, or of the only machine. Raises TableRefused."""
+    """Read the earnings of the machines whose ids are in `own`. If `own` is empty, the file must
+    have only one machine. Raises TableRefused."""
     by_day, by_machine = _sums(text)
     found, summary = _lines(by_day, by_machine, own), Summary("Vast.ai’s earnings")
     others = sum(usd6 for machine, usd6 in by_machine.items() if own and machine not in own)
@@ -68,9 +69,10 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
 
 
 def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[int]) -> list[Line]:
-    """Build lines from the totals by day and by machine. The file has no breakdown by both.
+    """Build statement lines from the file's totals by day and its totals by machine.
 
-    Its daily totals cover the whole host, even if it was exported with `--machine_id`.
+    The file has no amounts per machine and day. Its daily totals include all of the host's
+    machines, even if it was exported with `--machine_id`.
     """
     totals = sum(by_day.values()), sum(by_machine.values())
     unlisted, slack = totals[0] - totals[1], CENT * (len(by_day) + len(by_machine))

@@ -1,4 +1,4 @@
-"""Plans the offices' consents and objections to a Vehicle's calls, and the calls' execution."""
+"""Plans a cluster's officers' consents and objections to a Vehicle's calls, and executes calls."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ class NotReady(Conflict):
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
     """Plan to agree to a call, for every office that the sender holds.
 
-    If the call changes the payee, the plan also agrees to block loans that pay the old payee. If
-    the call opens a loan, the plan also agrees to the loan's country exclusions. A consent that is
-    still valid is not resent, because that would restart the notice period.
+    The plan also agrees to related calls. If the supplier is replaced, these stop deposits to loans
+    that still pay the old one. If a loan is opened, they exclude lenders from the share's excluded
+    countries. A valid consent is not sent again, because that would restart the notice period.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
@@ -61,9 +61,9 @@ async def object_to(
 async def execute(platform: Platform, sender: Address, cluster_id: int, call_id: str) -> Plan:
     """Plan to execute the pending call whose id begins with `call_id`.
 
-    If the call sells the cluster to the sender, the plan also pays the price. If it opens a loan,
-    the loan's `country_exclusions` are executed first. Raises NotFound, NotReady,
-    InsufficientFunds.
+    If the call sells the cluster to the sender, the plan also pays the price. If the call opens a
+    loan, the plan first executes the calls that exclude lenders by country, if they are ready.
+    Raises NotFound, NotReady or InsufficientFunds.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending, now = await find_call(platform, cluster_id, call_id), await platform.now()

@@ -34,7 +34,7 @@ _PARALLEL: Final = 8
 
 
 class ChainMoment(NamedTuple):
-    """A point in time for reads: events up to `block`, and contract state at block tag `at`."""
+    """The moment to read at. Events are read up to `block`, and state at the block tag `at`."""
 
     block: int
     time: int
@@ -46,12 +46,12 @@ class ChainMoment(NamedTuple):
 
     @classmethod
     async def next(cls, platform: Platform) -> ChainMoment:
-        """Return the pending block's moment, which a transaction sent now would see."""
+        """Return the moment of the pending block, in which a transaction sent now would run."""
         return cls((await platform.client.block()).number, await platform.now(), NEXT_BLOCK)
 
 
 class LoanPhase(StrEnum):
-    """A loan's phase. RETIRED: the cluster has retired, and only its proceeds can repay."""
+    """A loan's phase. In RETIRED, the cluster has retired, so only its sale can repay the loan."""
 
     RUNNING = "running"
     CALLED = "called"
@@ -75,7 +75,8 @@ class LoanPosition:
     Attributes:
         holder: The borrower's current wallet; None while that wallet is frozen or blocked.
         shares: The shares in the loan wallet; `frozen_shares` of them cannot move.
-        uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
+        uncollected_usd6: What `collect` would take: the loan wallet's claimable income, its part of
+            any sale proceeds, and its dollar balance.
         earned_usd6: All income of the loan wallet, collected or not.
         price_usd6: The present price of each of the `shares_for_sale`; 0 if there are none.
     """
@@ -120,8 +121,8 @@ class ShareLoanReader:
         return ShareLoanBook() if self._books is None else await self._books.at(block)
 
     async def funded(self, posted: Iterable[PostedLoanOffer], at: At) -> list[FundedLoanOffer]:
-        """Read how much of each offer its lender can fund now. Sorts the result by cluster, then
-        funded before unfunded, public before reserved, and by rate."""
+        """Read how much of each offer its lender can fund now. The result is sorted by cluster.
+        Then funded offers come first, then those open to any borrower, and the rate breaks ties."""
         offers = list(posted)
         makers = {offer.terms.maker for offer in offers}
         found = await map_concurrently(lambda maker: self.funds_of(maker, at), makers, _PARALLEL)
@@ -145,7 +146,7 @@ class ShareLoanReader:
         return min(held, approved)
 
     async def loans_of(self, book: ShareLoanBook, account: Address, at: At) -> list[LoanHistory]:
-        """List the loans that an account lent, or that any wallet of its investor borrowed."""
+        """List the loans that `account` gave, and those that its owner took with any wallet."""
         if not book.loans:
             return []
         identity = self._platform.identity

@@ -140,10 +140,10 @@ async def admit(
 @click.option("--wallet", type=Wallet(), required=True, help="A wallet of the investor.")
 @click.option("--only-wallet", is_flag=True, help="Revoke this wallet, not the investor's others.")
 async def revoke(run: Run, wallet: Address, only_wallet: bool) -> None:
-    """Revoke the attestations of all of an investor's wallets.
+    """Revoke the admission of all of an investor's wallets.
 
-    They can no longer receive shares. They keep their shares and income, and a KYC provider can
-    admit them again.
+    The wallets can no longer receive shares, but keep the shares and income that they have. A KYC
+    provider can admit them again.
     """
     from rackstream.domain.signing.codec import to_hex
     from rackstream.features.shares import plans, reader
