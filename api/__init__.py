@@ -1,6 +1,6 @@
-"""Import names of release 0.1.0 in a checkout: `api.X` is the module `rackstream.X` itself.
+"""Keeps the imports of release 0.1.0 working in a checkout: `api.X` is an alias of `rackstream.X`.
 
-Not part of the installed package. New code imports `rackstream`.
+This module is not part of the installed package. New code imports `rackstream`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ MOVED = {
 
 
 class _OldNames(MetaPathFinder, Loader):
-    """Returns the same module objects, so that `except` and `isinstance` keep working."""
+    """Imports `api.X` as the same module object as `rackstream.X`, so both share their classes."""
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None

@@ -1,11 +1,11 @@
-"""Has each GPU's chip sign a challenge once an hour, and sends the proofs to all reporters.
+"""Proves to all reporters, once an hour, that the GPUs exist.
 
 1. Ask the reporters for their challenges. More than a third must answer.
-2. Derive a nonce from the challenges, have the chips sign it, and verify their reports.
-3. Sign the reports as proofs, save the proofs, and send them until each reporter has answered.
-4. Repeat after 1, 2, 4… minutes for each GPU, until over a third of the reporters confirm it.
+2. Derive a nonce from the challenges. Each GPU's chip signs the nonce in an attestation report.
+3. Verify the reports, and sign them as proofs. Save and send these until each reporter answers.
+4. Retry a GPU after 1, 2, 4… minutes, until over a third of the reporters accept its report.
 
-Missing proofs of the last two hours are sent too, if still needed. No failure here stops sampling.
+The prover also catches up on the previous two hours. Sampling continues even if proving fails.
 """
 
 from __future__ import annotations
@@ -62,11 +62,8 @@ class _Challenge(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """The progress of one hour's proofs.
-
-    `confirmed` maps each GPU to the reporters that accepted its report. `was_tried` is set once
-    enough reporters answered, no proof is needed, or the chips gave no report.
-    """
+    """The progress of one hour's proofs. `confirmed` maps each GPU to the reporters that accepted
+    its attestation report. `was_tried` tells `before_sending` that it can stop waiting."""
 
     confirmed: dict[str, set[str]] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
@@ -113,7 +110,6 @@ class Prover:
         return [f"GPU {name} is unproven: {hour.problem}" for name in self._unproven(hour).values()]
 
     async def run(self) -> None:
-        """Collect and send proofs until cancelled."""
         try:
             while True:
                 self._wake.clear()
@@ -141,9 +137,10 @@ class Prover:
                 await self._attempt(epoch, hour, wanted)
 
     async def before_sending(self) -> None:
-        """Delay a sample batch by a few seconds, until the previous hour's proof has been tried.
+        """Wait up to ten seconds for an attempt to send the previous hour's proofs.
 
-        The batch may declare that hour complete, and reporters then close the hour at once.
+        Call this before sending samples. A batch of samples may declare the previous hour complete.
+        Reporters then close that hour at once, so its proofs should arrive first.
         """
         with suppress(Unavailable):
             hour = self._hour(Epoch(epoch_at_ms(self.clock.now_ms()) - 1))
@@ -157,7 +154,7 @@ class Prover:
                 hour.was_tried.set()
 
     def _hour(self, epoch: Epoch) -> _Hour:
-        """Get or create an hour's state. Creating it resends the proofs stored before a restart."""
+        """Return an hour's state. The first call also resends its proofs from before a restart."""
         if epoch not in self._hours:
             hour = self._hours[epoch] = _Hour()
             with suppress(OSError):
@@ -226,7 +223,7 @@ class Prover:
     def _identified(
         self, evidence: Sequence[Evidence], wanted: Mapping[str, str]
     ) -> tuple[list[GpuReport], str]:
-        """Match reports to the wanted GPUs. Also returns the likely reason if one is missing."""
+        """Return the reports of the `wanted` GPUs, and the likely reason for any missing report."""
         reports, refusal = {}, "no chip with its PDI answered"
         for answer in evidence:
             try:
@@ -280,7 +277,7 @@ class Prover:
             hour.was_tried.set()
 
     async def _post(self, hour: _Hour, reporter: str, body: bytes) -> bool:
-        """Send a proof once. Returns whether the reporter's answer is final."""
+        """Send a proof once. Returns False if it must be sent again."""
         try:
             response = await self.client.post(
                 f"{reporter}/v1/proofs", content=body, headers={"Content-Type": "application/json"}

@@ -1,12 +1,11 @@
-"""Audits a cluster's revenue by the hour: unbilled busy GPU time, and income from related parties.
-All data is read from the chain.
+"""Audits a cluster's revenue by the hour, using only data on the chain. The audit looks for GPU
+time that was busy but not billed, and for income from related parties.
 
-- GPU time comes from Final reports, in the oracle's events. Reporters serve the samples behind them
-  with proofs.
-- Income is what customers paid, including fee and royalties. It counts in the hour of collection;
-  an x402 payment counts once it is settled and used. The operator's proceeds from selling the GPUs
-  are not income. `payers.py` and `rent_payers.py` identify the payers.
-- Related parties are the accounts declared for that hour
+- GPU time comes from the oracle's final reports.
+- Income is what customers paid, including fee and royalties. It counts in the hour in which it was
+  collected. An x402 payment counts once it is settled and used. Proceeds from selling the GPUs are
+  not income. `payers.py` and `rent_payers.py` identify the payers.
+- A payer counts as a related party only in the hours for which it was declared as one
   (`contracts/registry/interfaces/IRelatedParties.sol`).
 """
 
@@ -42,7 +41,7 @@ from rackstream.errors import Oversized, UnknownCluster
 from rackstream.types import Address, ClusterId, Epoch
 
 PARALLEL: Final = 8
-"""Payments that are examined concurrently; each takes a few requests to the node."""
+"""The number of payments that are examined at once. Each needs a few requests to the chain node."""
 
 RELATION_EVENTS: Final = ("RelationDeclared", "RelationEnded")
 
@@ -66,8 +65,8 @@ def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
 class RevenueAuditor(EventReader):
     """Compares a cluster's busy GPU time with its income, hour by hour, from chain events.
 
-    Set `finds_payers` to identify who paid for inference. That costs node requests for each
-    collection.
+    If `finds_payers` is true, the auditor also identifies who paid for inference. This needs extra
+    requests to the chain node for each batch of payments that a gateway collected.
     """
 
     def __init__(
@@ -123,15 +122,15 @@ class RevenueAuditor(EventReader):
         )
 
     async def doubts(self, count: int) -> list[ClusterDoubt]:
-        """The warnings about energy and work in the last `count` hours and the day before them."""
+        """Return warnings where energy use and work disagree, for the last `count` + 24 hours."""
         to = await self._platform.client.block()
         since = await self.first_block(Epoch(max(epoch_at(to.time) - count - HOURS, 0)), to)
         return await self._cross_checks.doubts(self._cluster_id, to, since=since)
 
     async def relations(self, to: int, most: int | None = None) -> list[Relation]:
-        """All related parties ever declared up to block `to`, with their epochs.
+        """List every related party that was declared up to block `to`, with its period in epochs.
 
-        Raises Oversized if there are more than `most` events, Unavailable or ChainError.
+        Raises Oversized if there are more than `most` events. May raise Unavailable or ChainError.
         """
         events = []
         # From the first block on: a current relation may have been declared at any time.
@@ -149,7 +148,7 @@ class RevenueAuditor(EventReader):
         }
 
     async def lines_before(self, block: int) -> list[Payment]:
-        """Return the payments before `block` for lines of an outside-income statement."""
+        """List the payments before `block` that each pay a line of an outside-income statement."""
         events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 
@@ -226,12 +225,12 @@ class RevenueAuditor(EventReader):
     def _cluster_events(
         self, contract: Contract, names: Sequence[str], since: int, to: int
     ) -> AsyncIterator[DecodedEvent]:
-        """A contract's events for the cluster, which is the first indexed field in all of them."""
+        """Yield a contract's events for this cluster. Each must index the cluster id first."""
         start = max(since, self._blocks[contract.ABI])
         return self._events_oldest_first(contract, names, start, to, word(self._cluster_id))
 
     async def first_block(self, epoch: Epoch, to: Block) -> int:
-        """The first block of an epoch, or the registry's first block if that is later."""
+        """Find an epoch's first block, but no block before the registry's deployment."""
         low, high, begins = self._blocks[self._registry.ABI], to.number, epoch_start(epoch)
         if await self._block_time(low) >= begins:
             return low

@@ -21,7 +21,7 @@ _EVENT: Final = "data:"
 @dataclass(frozen=True, slots=True)
 class Answered:
     """A model's answer and its cost. `charge_usd6` is None if the gateway does not report the cost.
-    As at OpenAI, `finish_reason` is `length` if the token limit cut the answer off."""
+    `finish_reason` follows OpenAI's API: "length" means that the token limit was reached."""
 
     text: str
     charge_usd6: int | None
@@ -37,8 +37,8 @@ def ask(http: httpx.Client, prompt: str, *, model: str | None, max_tokens: int |
         max_tokens: By default, the gateway's own limit.
 
     Raises:
-        PaymentRefused: The gateway rejects the payment for another reason than its amount.
-        SpendLimitReached, OfferRefused: From the paying transport.
+        PaymentRefused: The gateway rejects the payment for a reason other than its amount.
+        SpendLimitReached, OfferRefused: The client refuses to pay.
         GatewayUnavailable: The gateway cannot be reached, or its answer is invalid.
     """
     try:

@@ -6,9 +6,9 @@
 | `PAYMENT-SIGNATURE`, scheme `exact`           | an x402 payment, settled for this request        |
 | `Authorization: Bearer rk_…` (or `x-api-key`) | a session key; the gateway signs its charges     |
 
-Any other request gets a 402 response that lists the accepted payments. If the gateway requires
-locked funds, the client sends its consent to a lock with the voucher. The request then waits until
-the lock is confirmed.
+Any other request gets a 402 response that lists the accepted payments. A gateway may require that
+the payer's funds are locked on chain. The client then signs a lock, and sends it along with the
+voucher. The request waits until the lock is confirmed.
 
 An API key is never stored. It is used only during its request, to sign the charge and any lock.
 """
@@ -72,9 +72,7 @@ can spend the locked funds first."""
 
 
 class PaymentNeeded(PaymentRefused):
-    """The request has no payment, or an insufficient one; `required` lists the payments that would
-    be accepted.
-    """
+    """The request's payment is missing or too low. `required` lists the acceptable payments."""
 
     def __init__(self, refusal: PaymentRefused, required: PaymentRequired) -> None:
         super().__init__(refusal.reason, refusal.message, value=refusal.value, limit=refusal.limit)
@@ -93,8 +91,8 @@ class Terms:
     """The EIP-712 domain of the InferencePayments contract."""
 
     def voucher_offer(self, max_usd6: int, refusal: PaymentRefused) -> Offer:
-        """Build the voucher offer for a 402 response. If `refusal` asks for a higher voucher or a
-        lock, the offer states the amounts."""
+        """Build the part of a 402 response that offers payment by voucher. If the request was
+        refused for a low voucher or a missing lock, the offer includes the amounts needed."""
         extra: dict[str, Any] = {
             "gateway": self.gateway,
             "name": self.domain.name,
@@ -125,7 +123,7 @@ class PaymentMethods:
 
     def __post_init__(self) -> None:
         self.exact: ExactScheme | None = None
-        """The x402 scheme `exact`. It is set at the start, if the stablecoin supports x402."""
+        """Handles x402 payments. It is set at startup, if the stablecoin supports x402."""
 
     async def accept(
         self,
@@ -134,13 +132,13 @@ class PaymentMethods:
         url: Callable[[], str],
         receipt_id: bytes | None = None,
     ) -> RequestPayment:
-        """Accept and hold the payment for a request. `costs` is its cost at each cluster; `url`
-        returns the request's URL, for the offers. A payment without an id of its own gets
-        `receipt_id`.
+        """Verify a request's payment, and reserve the request's highest possible cost from it.
+
+        `costs` has the request's cost at each cluster. `url` returns the request's URL, which a 402
+        response includes. `receipt_id` is ignored for x402, where the payment determines the id.
 
         Raises:
-            PaymentNeeded: No payment, or an insufficient one. The error lists the accepted
-                payments.
+            PaymentNeeded: The payment is missing or too low.
             BadApiKey, Malformed, BadSignature: The payment is invalid.
         """
         highest = reduce(Cost.or_higher, costs.values())
@@ -197,7 +195,7 @@ class PaymentMethods:
         return await self._by_api_key(key, receipt_id)
 
     def _x402_condition(self, costs: Mapping[ClusterId, Cost]) -> str:
-        """Return a clause for the 402 message that states the x402 minimum; "" if it is met."""
+        """Return a clause that explains x402's minimum amount, or "" if the request reaches it."""
         least = self.minimum_amounts.x402_usd6
         most = max(cost.offer_usd6 for cost in costs.values())
         if most >= least:
@@ -208,12 +206,11 @@ class PaymentMethods:
         )
 
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
-        """Build the key that identifies a request across retries.
+        """Build the key that identifies a request across retries; None if the client sent no id.
 
-        The key comes from the header `Idempotency-Key` or x402's extension `payment-identifier`.
-        Returns None without either. The payment alone cannot be the key, because anybody can copy a
-        settled x402 payment from the chain. Raises InvalidInput, BadSignature or BadApiKey if the
-        payment is invalid.
+        The client sends the id in the header `Idempotency-Key`, or in x402's `payment-identifier`.
+        The payment alone cannot identify a retry, because anybody can copy a settled x402 payment
+        from the chain. An invalid payment raises InvalidInput, BadSignature or BadApiKey.
         """
         header, text = headers.get(PAYMENT_SIGNATURE_HEADER), headers.get(IDEMPOTENCY_HEADER)
         if header is None:

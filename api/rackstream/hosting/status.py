@@ -42,7 +42,8 @@ BACKUP_FILE: Final = "last-backup"
 
 _BACKUP_DAYS: Final = 2
 _REPORT_SECONDS: Final = 900
-"""A report is late this long after its hour, as in the alert RackstreamReportLate."""
+"""A report counts as late this long after its hour ends. The alert RackstreamReportLate uses the
+same limit."""
 
 _REMEDIES: Final = {
     "chain": "add a second provider to rpcUrl, after a comma, and restart `rackstream serve`",
@@ -54,11 +55,12 @@ _REMEDIES: Final = {
     "role": "`rackstream apply`",
     "faucet": "`rackstream apply`",
 }
-"""Remedies by readiness check. For an unlisted check, the advice is to run `check`."""
+"""The advice for each failed readiness check. The default is the service's `check` command."""
 
 
 def platform_of(config: Config) -> Platform:
-    """Connect with a client that refuses a stuck node. The caller must close the client."""
+    """Connect to the platform, and read only from up-to-date nodes. The caller closes the
+    client."""
     record = deployments.load(config.records, config.chain_id)
     say = partial(print, file=sys.stderr)
     client = ChainClient.for_deployment(record, *config.connection.urls, say=say, is_following=True)
@@ -77,8 +79,8 @@ async def examine(config: Config) -> list[Finding]:
 
 
 async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
-    """Check the services, the disk and the backup. The web server is checked only if
-    `is_thorough`, because its check sends requests to the node."""
+    """Check the services, the disk and the backup. If `is_thorough` is false, skip the web server's
+    readiness check, because that check sends requests to the chain node."""
     async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
         services = await asyncio.gather(
             *(
@@ -189,7 +191,7 @@ async def _reports(config: Config, platform: Platform, now: int) -> list[Finding
 
 
 async def _income(config: Config, platform: Platform) -> list[Finding]:
-    """Report whether the cluster's income matches its usage, as holders see it. Never fails."""
+    """Compare the cluster's income with its GPU usage. A mismatch is a note, never a failure."""
     if config.listed is None:
         return []
     try:

@@ -31,8 +31,8 @@ class IndexMetrics(ServiceMetrics):
         self._events.inc(events)
 
     def watch(self, block: Callable[[], int], behind: Callable[[], int]) -> None:
-        """Register callbacks for the last block read and the number of final blocks after it. They
-        run at every scrape, so the metrics stay current while the index is stuck."""
+        """Set the callbacks of two gauges: the last block read, and the number of unread final
+        blocks. Each scrape calls them, so the gauges stay current even if the index is stuck."""
         self._block.set_function(block)
         self._behind.set_function(behind)
 

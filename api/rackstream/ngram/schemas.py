@@ -1,7 +1,7 @@
-"""Requests in OpenAI's format.
+"""Models of requests in OpenAI's format.
 
-Unsupported fields are rejected if they would change the answer. Other unknown fields are ignored,
-as vLLM does.
+A request is rejected if it uses an unsupported OpenAI field that would change the answer. Any other
+unknown field is ignored, as in vLLM.
 """
 
 from __future__ import annotations
@@ -68,8 +68,7 @@ class StreamOptions(_Body):
 
 
 class _Generating(_Body):
-    """The fields shared by chat and text completions. `ignore_eos` forces output up to the
-    limit."""
+    """Fields common to chat and text completions. With `ignore_eos`, the model never ends early."""
 
     model: str
     max_tokens: Annotated[int, Field(ge=1)] | None = None

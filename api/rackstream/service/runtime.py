@@ -1,7 +1,7 @@
 """The parts that the reporter, the gateway, the keeper and the admission service have in common.
 
 1. The process locks the service's database while it runs, so no second process can use it.
-2. The service's own loops run beside three that watch its health, its nodes and its balance.
+2. Background loops watch the service's health, its chain nodes and its account's gas balance.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ _Failures = Callable[[], Awaitable[Mapping[str, str]]]
 
 
 class Runtime:
-    """Runs a service that has a database and sends transactions, which `account` pays for.
+    """Runs a service that has a database and sends transactions. `account` pays for the gas.
 
-    `BalanceForecaster` explains `plan` and `day_limit_wei`, and `Sender` explains `turn`.
+    `plan` and `day_limit_wei` are passed to `BalanceForecaster`. `turn` is passed to `Sender`.
     """
 
     def __init__(
@@ -83,9 +83,10 @@ class Runtime:
         on_wait: Callable[[RackstreamError], None] = lambda _: None,
         after_node_check: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        """Start the service and run its loops until cancelled. The start is retried while the
-        database or the node is unavailable; `on_wait` gets each error. `failures` runs the
-        service's readiness checks. The loops' names are labels in the metrics.
+        """Start the service and run its loops until cancelled.
+
+        `start` is retried while the database or the chain node is unavailable, and `on_wait` is
+        called with each error. `failures` is a function that runs the readiness checks.
 
         Raises:
             ConfigurationError: Retrying cannot help: the node is on another chain, or the database

@@ -1,10 +1,10 @@
 """Reads the payments of loans against shares, for a borrower and for a lender.
 
-- A repayment's event names its interest and its principal. A debt that the lender forgave has the
-  same event, but is no payment, and is left out.
+- The event Repaid states a repayment's interest and principal. Forgiving a debt also emits Repaid.
+  No money moves in that case, so the event is left out.
 - If the stablecoin refuses the transfer to the lender, the payment counts for the borrower at once.
   It counts for the lender only when the money arrives.
-- Each loan's principal, and what is owed to a lender, must equal the contract's figures.
+- To detect missing events, principal and deferred payments are checked against the contract.
 
 The income of a loan wallet is in the share's events, which `reader.py` reads.
 """
@@ -113,8 +113,7 @@ class ShareLoanPayments(EventReader):
     async def _row(
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
     ) -> list[Payout]:
-        """Return a list with the payment's row, or an empty list if it is zero or in another
-        year."""
+        """Return the payment as a list of one row. A payment of 0 or in another year has no row."""
         at = event.log.time or await self._block_time(event.log.block_number)
         if not amount_usd6 or not self._year.contains(at):
             return []

@@ -1,6 +1,6 @@
-"""Reads the pages' history from the index: income by day, payments, holders.
+"""Reads from the index the history that pages show: daily income, payments and holders.
 
-Without an index, or while it cannot be read, the pages leave these sections out.
+If there is no index, or it cannot be read, the pages leave these sections out.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ NEWEST_PAYMENTS: Final = 10
 @dataclass(frozen=True)
 class ClusterHistory:
     """A cluster's income up to `block`. `days` lists the days with income, newest first. `chart`
-    shows the last 30 days. `hours` is None before the first final hour."""
+    shows the last 30 days. `hours` has the charts of hourly figures; None until an hour is
+    final."""
 
     block: int
     days: Sequence[ClusterDay]

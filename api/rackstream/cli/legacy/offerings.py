@@ -34,7 +34,8 @@ give_back = same("give_back", commands.return_funds, asks=True)
 @click.option("--in-all", is_flag=True, help="--shares includes earlier subscriptions.")
 @yes_option
 async def subscribe(run: Run, cluster_id: int, **options: Any) -> None:
-    """Pay for shares of an offered cluster. Only a repeat subscription asks for confirmation."""
+    """Pay for shares of an offered cluster. Asks to confirm only if the investor already
+    subscribed."""
     from rackstream.features.offerings.contract import Offering
 
     investor = options["investor"] or run.address

@@ -1,6 +1,6 @@
 """`python -m rackstream.dev.localnet.migration`: migrates the database at RACKSTREAM_DATABASE_URL.
 
-The other local databases are copies of it, so that their services need not migrate them.
+The other local databases start as copies of this one, so only one migration has to run.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""A cluster's promise that its chips sign, and the level of assurance that follows from it.
+"""Determines whether a cluster's GPU chips must prove that they exist, and which chips.
 
-`gpuModel` ends in the chips' family: `B200+GB100`. Each GPU's name in the manifest ends in its
-chip's per-device identifier (PDI): `GPU-…+2921CE551E4EEDA3`. The specification therefore determines
-which chips must sign.
+A cluster promises such proofs by appending the chip family to the `gpuModel` of its specification:
+`B200+GB100`. The manifest then identifies the chips. Each GPU's name ends in the per-device
+identifier (PDI) of its chip: `GPU-…+2921CE551E4EEDA3`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ class Level(StrEnum):
     DECLARED = "declared"
     """Only the operator's agents say that the GPUs exist."""
     PROMISED = "promised"
-    """The specification promises proofs, but no report has required them yet."""
+    """The specification promises proofs, but no hour was reported yet under rules that need
+    them."""
     ATTESTED = "attested"
     """A GPU counts as available in an hour only if its chip signed in that hour."""
 
@@ -62,10 +63,8 @@ def required_family(gpu_model: str, schedule: RuleSchedule, epoch: Epoch) -> str
 
 
 def level_of(gpu_model: str, schedule: RuleSchedule, reported: Epoch | None) -> Level:
-    """A cluster's level of assurance.
-
-    `reported` is the epoch of its newest report with this `gpu_model`; None if there is none.
-    """
+    """Return the kind of evidence that a cluster's GPUs exist. `reported` is the newest epoch that
+    was reported for the cluster with this `gpu_model`, or None if there is none."""
     if split_name(gpu_model).family is None:
         return Level.DECLARED
     is_enforced = reported is not None and schedule.rules_at(reported).needs_proofs
@@ -73,9 +72,10 @@ def level_of(gpu_model: str, schedule: RuleSchedule, reported: Epoch | None) -> 
 
 
 def check_chips(gpus: Iterable[GpuRecord]) -> None:
-    """Refuse a manifest in which a GPU could never count in an attested cluster.
+    """Check that each GPU in the manifest of an attested cluster names a chip of its own.
 
-    Raises Malformed for a GPU without a PDI, and Duplicated for a chip that is in service twice.
+    Raises Malformed if a GPU's name has no PDI. Raises Duplicated if two entries have the same PDI
+    and their periods of service overlap.
     """
     windows: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
     for gpu in gpus:

@@ -36,7 +36,7 @@ MAX_VALUE_USD6: Final = 2**56 - 1
 """The largest payment that the settler accepts."""
 
 MAX_TIME: Final = 2**40 - 1
-"""The last Unix second that the settler's packed format can represent."""
+"""The latest Unix time that fits into the packed format of X402Settler."""
 
 MAX_SIGNATURE_BYTES: Final = 2_048
 
@@ -55,7 +55,7 @@ AUTHORIZATION_FIELDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Authorization:
-    """An EIP-3009 transfer authorisation. The validity limits are exclusive Unix seconds."""
+    """An EIP-3009 transfer authorisation. It is valid strictly between its two Unix times."""
 
     payer: Address
     to: Address
@@ -79,14 +79,14 @@ class Authorization:
 
     @property
     def receipt_id(self) -> bytes:
-        """The id of this payment's receipt, derived from payer and nonce. Payers choose their
-        nonces, so the nonce alone would let a payer duplicate the id of another payer's receipt."""
+        """The id of this payment's receipt, derived from payer and nonce. Payers choose their own
+        nonces. Without the payer in the id, one payer could copy another's receipt id."""
         return receipt_id_of(self.payer, self.nonce)
 
     @property
     def unused_hash(self) -> Digest:
-        """The hash that replaces the receipt's hash if the payment bought nothing. The payer cannot
-        make it collide with any receipt's hash."""
+        """The hash to record if the payment bought nothing and so has no receipt. No choice of
+        nonce makes it equal to the hash of a real receipt."""
         return unused_hash_of(self.payer, self.nonce)
 
 
@@ -102,8 +102,8 @@ def unused_hash_of(payer: Address, nonce: Digest) -> Digest:
 class ExactPayment:
     """An authorisation with its payer's signature, which is not verified yet.
 
-    A contract account defines its own signature format. `may_be_undeployed` is true if the
-    signature came with the call that deploys the account (ERC-6492).
+    If the payer is a contract account, the signature can have any format. ERC-6492 lets such an
+    account sign before it is deployed. `may_be_undeployed` is true for a signature of that kind.
     """
 
     authorization: Authorization
@@ -172,12 +172,12 @@ class ExactPayment:
 
 
 def credit_words(unused: Iterable[int]) -> list[int]:
-    """Encode the unused amount of each payment of a batch for the settler."""
+    """Encode for X402Settler how much of each payment in a batch was not used."""
     return [place << 64 | amount for place, amount in enumerate(unused) if amount]
 
 
 def batch_id(gateway: Address, work: Work, entries: Sequence[int]) -> Digest:
-    """Compute X402Settler's id for a batch that was settled before its usage was known."""
+    """Compute the id by which X402Settler tracks a settled batch until its usage is reported."""
     return keccak256(
         address_word(gateway)
         + word(work.cluster_id)

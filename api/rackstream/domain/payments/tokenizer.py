@@ -1,9 +1,9 @@
-"""The tokenizer of `rackstream-ngram`, with which anyone can verify its token counts.
+"""The tokenizer of the model `rackstream-ngram`. Anyone can use it to verify billed token counts.
 
-A token consists of up to 8 letters, 3 digits or 3 other characters, including a space before them,
-or of white space. The concatenated tokens of a text are the text. A token does not depend on the
-text before it. So any run of tokens from a normalised text (`prose`) can be joined and split again
-into the same tokens.
+A token is up to 8 letters, up to 3 digits, or up to 3 other characters, with an optional leading
+space. Remaining white space forms tokens of its own. How a text is split never depends on earlier
+tokens. If you join consecutive tokens of a text that `prose` has normalised, and split the result
+again, you therefore get the same tokens.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 from rackstream.errors import InvalidInput, OutOfRange
 
 MESSAGE_TOKENS: Final = 3
-"""The tokens of a chat message besides its content: role, start and end."""
+"""The tokens that each chat message adds to its content: one each for role, start and end."""
 
 MAX_PROMPT_TOKENS: Final = 1_000_000
 

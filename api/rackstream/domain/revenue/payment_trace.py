@@ -1,7 +1,7 @@
-"""A payment trace: where the money of a request's payment is, and the steps that took it there.
+"""A payment trace shows where the money paid for one request is now, and how it got there.
 
-Amounts are exact fractions of 10⁻⁶ dollars. With a voucher, the parts add up to the request's
-charge. With x402, they add up to the whole payment, including credits.
+The trace splits the payment into parts, which are exact fractions of 10⁻⁶ dollars. With a voucher,
+the parts add up to the request's charge. With x402, they also include the unused amount.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Place(StrEnum):
     PENDING = "pending"
     """Settled, but its gateway has not reported the usage yet."""
     UNSWEPT = "unswept"
-    """Sent directly through the stablecoin. It waits at the cluster's address until it is swept."""
+    """Paid by a direct stablecoin transfer to the cluster's address, and not yet moved on."""
     CREDIT = "credit"
     """The amount was not used, and is credited to the payer's balance."""
     PLATFORM = "platform"
@@ -73,7 +73,7 @@ class Place(StrEnum):
     STABLECOIN = "stablecoin"
     """The stablecoin's transfer fee."""
     DEFERRED = "deferred"
-    """Collected, but rejected by the waterfall and owed to the cluster."""
+    """Collected, but the waterfall rejected the transfer. The cluster is still owed the money."""
     UNDISTRIBUTED = "undistributed"
     ESCROW = "escrow"
     """Set aside for operating cost that is not final."""
@@ -122,7 +122,8 @@ class Part:
             royalty or credit.
         payee: The account that a claim pays, if it is not the holder.
         is_assigned: Whether the holder assigned the income of these shares to the payee.
-        until: When a streaming part is fully paid, in Unix time minus the seconds without shares.
+        until: When this part will be fully paid to the holders. The time is on the income stream's
+            clock, which counts like Unix time but stands still while no shares exist.
     """
 
     place: Place
@@ -152,13 +153,13 @@ class Event(StrEnum):
     ALLOCATED = "allocated"
     """The gateway reported the usage."""
     PASSED_ON = "passedOn"
-    """The payment was forwarded because the gateway reported no usage for a day."""
+    """The gateway reported no usage for a day, so the payment was forwarded without a report."""
     CREDITED = "credited"
     EXTERNAL = "fronted"
-    """Somebody submitted the payment to the stablecoin directly (external settlement)."""
+    """Somebody executed the authorisation directly on the stablecoin, bypassing X402Settler."""
     SWEPT = "swept"
     REFUNDED = "refunded"
-    """The gateway refunded this amount from its own dollars, which are not part of the payment."""
+    """The gateway paid a refund from its own money. The traced payment itself did not move."""
     RECEIVED = "received"
     DISTRIBUTED = "distributed"
     STREAMED = "streamed"
@@ -183,7 +184,7 @@ EVENTS: Final[Mapping[Event, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An event that moved `of_usd6` in total, including `amount` of the traced payment."""
+    """One step of a trace. The event moved `of_usd6`, of which `amount` is from this payment."""
 
     event: Event
     block: int
@@ -205,7 +206,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class ExactTransfer:
-    """The stablecoin transfer of an x402 payment to a cluster's address at one gateway."""
+    """The stablecoin transfer of an x402 payment. Each cluster has one `pay_to` per gateway."""
 
     nonce: Digest
     pay_to: Address
@@ -221,8 +222,8 @@ class ExactTransfer:
 
 @dataclass(frozen=True, slots=True)
 class PaymentTrace:
-    """Shows where a receipt's payment is as of `block` (Unix second `at`), and how it got there.
-    Only x402 payments have a `transfer`."""
+    """Shows where the money paid for a receipt is at `block`, and how it got there. `at` is the
+    block's Unix time. `transfer` is set only for x402 payments."""
 
     receipt: Receipt
     block: int

@@ -1,7 +1,7 @@
 """Replays a share token's events to compute each holder's balance and income exactly.
 
-The order of the steps is that of `contracts/share/ShareBase.sol` and `Encumbrances.sol`, so the
-result agrees with `accountState` and `interestState` to the last fraction of a unit.
+The replay computes in the same order as `contracts/share/ShareBase.sol` and `Encumbrances.sol`. Its
+results therefore equal those of the contract's views `accountState` and `interestState`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ class IncomeAccount:
     """The income that one owner's shares have earned for one payee, in 2⁻⁷² × 10⁻⁶ dollars.
 
     Attributes:
-        balance: The owner's shares; 0 if this account holds income assigned to a payee.
-        income: The shares that earn for the payee, and all that they have earned.
-        claimed_usd6: What was paid out, in 10⁻⁶ dollars.
-        inherited: The part of `income` that came from a lost wallet; negative for the lost wallet.
-        successor: The wallet that replaced this one after it was lost.
-        pledged: The shares that earn for the payee, by the taker to whom they are pledged.
+        balance: The owner's shares. It is 0 in an account for income that the owner has assigned.
+        income: The number of shares that earn for this account, and their total earnings.
+        claimed_usd6: The amount already paid out, in 10⁻⁶ dollars.
+        inherited: The income taken over from a lost wallet. It is negative in the lost wallet.
+        successor: If the owner's wallet was lost, the wallet that replaced it.
+        pledged: Maps the taker of each pledge to the pledged shares that earn for this account.
     """
 
     balance: int = 0
@@ -68,8 +68,8 @@ class IncomeAccount:
 class ShareReplay:
     """Rebuilds a share token's income stream and holder accounts from its events.
 
-    A missing account is treated as new. To continue from stored state, first load all accounts of
-    the owners in the next events.
+    An account that is missing from `accounts` starts at zero. So before you resume from stored
+    state, load all accounts of every owner that the next events mention.
     """
 
     stream: IncomeIndex = field(default_factory=IncomeIndex)
@@ -94,7 +94,7 @@ class ShareReplay:
             self._changing(fields["owner"], fields["payee"]).claimed_usd6 += fields["amountUsd6"]
 
     def take_changes(self) -> tuple[bool, set[Earner]]:
-        """Return whether the stream changed since the last call, and which accounts did."""
+        """Return whether the stream has changed, and the changed accounts, since the last call."""
         changes = self._is_stream_changed, self._changed
         self._is_stream_changed, self._changed = False, set()
         return changes

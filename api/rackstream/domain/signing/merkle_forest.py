@@ -1,4 +1,4 @@
-"""The roots of many small Merkle trees at once. The trees are those of `merkle`."""
+"""Computes the roots of many small Merkle trees at once, with the same results as `merkle.py`."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def _roots(leaves: NDArray[np.void]) -> NDArray[np.void]:
 
 
 def _pairs(left: NDArray[np.uint64], right: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """Sort each pair of hashes, the smaller hash first. Axis 0 of the inputs is a hash's words."""
+    """Sort each pair of hashes, the smaller first. Each input has a hash's four words on axis 0."""
     differences = left ^ right
     heads = left[0], right[0]
     if not differences[0].all():

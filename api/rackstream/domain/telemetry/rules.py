@@ -1,8 +1,8 @@
 """Versions of the rules for computing an epoch's figures, and the epochs that each applies to.
 
 Reporters co-sign a report only if they compute the same figures, so all must use the same version
-for an epoch. A past epoch keeps its version, however late it is computed.
-`CONTRIBUTING.md` lists the steps of a change.
+for an epoch. The version depends on the epoch, not on when its figures are computed.
+`CONTRIBUTING.md` explains how to add a version.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class Rules:
     """Whether samples are grouped into shards (see `sample_tree`). If not, one flat tree covers all
     samples (`SampleSet`), and proposals list individual batches."""
     needs_proofs: bool = False
-    """Whether an attested cluster's samples are dropped for GPUs whose chips did not sign
-    (`rackstream.domain.attestation.admission`)."""
+    """Whether a GPU of an attested cluster counts only if its chip signed a proof. Without the
+    proof, the GPU's samples are dropped (`rackstream.domain.attestation.admission`)."""
 
     def measure_gpu(
         self, gpu: ServiceWindow, samples: Iterable[Sample], start_ms: int, end_ms: int
@@ -54,7 +54,7 @@ DEFAULT_SWITCH_OVERS: Final[Mapping[int, Epoch]] = {
     3: Epoch(504_000),  # 2027-07-01 00:00 UTC
     4: Epoch(506_208),  # 2027-10-01 00:00 UTC
 }
-"""The first epoch of each later version, for deployments whose record has no schedule."""
+"""The epoch in which each version after 1 starts, unless the deployment record has a schedule."""
 
 NEW_SWITCH_OVERS: Final[Mapping[int, Epoch]] = {4: Epoch(1)}
 """The schedule that is written into the record of a new deployment."""
@@ -106,8 +106,8 @@ class RuleSchedule:
         )
 
     def rules_at(self, epoch: Epoch) -> Rules:
-        """Return the rules that apply to `epoch`. Do not use it on a peer's schedule, which may
-        name versions that this release lacks."""
+        """Return the rules that apply to `epoch`. Do not call this on another reporter's schedule,
+        which may contain versions that this release does not know."""
         return RULES[self.version_at(epoch)]
 
     def first_sharded_epoch(self) -> Epoch | None:
@@ -139,11 +139,11 @@ class RuleSchedule:
 def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]) -> RuleSchedule:
     """Build a deployment's schedule of rule versions.
 
-    The base is `recorded`, from the deployment record, or else this release's default. The
-    `switch_overs` from the settings override it.
+    Both arguments map versions to their first epochs. `recorded` comes from the deployment record;
+    if it is empty, DEFAULT_SWITCH_OVERS applies. `switch_overs` comes from the settings, and wins.
 
-    If `switch_overs` postpones a version past the start of a later version that it does not list,
-    the later version is left out.
+    If the settings postpone a version to or past the start of a newer version, the newer version
+    is dropped from the schedule, unless the settings list it too.
 
     Raises:
         OutOfRange: This release does not know a version.
@@ -164,7 +164,7 @@ def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]
 def parse_schedule(value: object) -> RuleSchedule:
     """Parse the schedule that a reporter publishes: `[{"version": 1, "firstEpoch": 0}, …]`.
 
-    None, from a release without versions, means version 1 only. Raises subclasses of InvalidInput.
+    Old releases publish no schedule, so None means version 1 only. Raises InvalidInput.
     """
     if value is None:
         return RuleSchedule({FIRST_VERSION: Epoch(0)})

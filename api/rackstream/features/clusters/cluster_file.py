@@ -1,9 +1,9 @@
 """Reads an issuer's description of a cluster from a TOML or JSON file.
 
-`template.py` shows the format, `terms.py` the units and limits of its numbers. If the shares are
-to be offered before the hardware is bought, the file also has the sections `offering` and `loans`
-(`offering_terms.py`). Then it needs no GPU manifest: `gpuSetRoot` is zero until the serial numbers
-are known.
+`template.py` shows the format. `terms.py` defines the units and limits of the numbers.
+
+If shares are offered before the hardware is bought, the file also has the sections `offering` and
+`loans` (see `offering_terms.py`). Such a file needs no GPU manifest, as no GPUs are known yet.
 """
 
 from __future__ import annotations
@@ -120,7 +120,8 @@ class ClusterFile:
         yield from self.outlook().describe()
 
     def outlook(self) -> Outlook:
-        """Forecast a share's return. Without an offering, the hardware's cost sets the price."""
+        """Forecast a share's return. Without an offering, a share is priced at the hardware's cost
+        divided by the number of authorised shares."""
         spec = cluster_spec([self.spec[name] for name in SPEC_FIELDS])
         if self.offering is None:
             price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares
@@ -165,9 +166,9 @@ def spec_warnings(spec: Mapping[str, bytes | int]) -> Iterator[str]:
 
 
 def read(path: Path | None, changes: Sequence[str] = (), *, needs_gpus: bool = True) -> ClusterFile:
-    """Read a cluster's file and apply `KEY=VALUE` changes to it, at the top level or in `spec`.
+    """Read a cluster's file. Each `KEY=VALUE` in `changes` overrides a top-level or `spec` key.
 
-    Raises InvalidInput with all problems, or with the file that cannot be read.
+    Raises InvalidInput if the file is unreadable or invalid. The error lists all invalid values.
     """
     document = read_table(path) if path is not None else {}
     spec = as_table(document.setdefault("spec", {}), "spec")
@@ -189,8 +190,8 @@ def read(path: Path | None, changes: Sequence[str] = (), *, needs_gpus: bool = T
 def parse(
     document: Mapping[str, Any], folder: Path, problems: Problems, *, needs_gpus: bool = True
 ) -> ClusterFile | None:
-    """Parse a cluster from a table; None if there are problems. File names are relative to
-    `folder`. The manifest is required only if `needs_gpus`."""
+    """Parse a cluster file's content. Adds any errors to `problems`, and then returns None. File
+    names are relative to `folder`. If `needs_gpus` is false, the GPU manifest is optional."""
     check = problems.check
     given = check(as_table, document.get("spec", {}), "spec") or {}
     _check_keys(document, given, problems)

@@ -25,8 +25,8 @@ async def checked_gpus(
 ) -> set[GpuId]:
     """Check that these GPUs can serve a lease from the next hour on, and return their ids.
 
-    `manifest` returns a cluster's GPUs in an epoch. Raises Oversized, Duplicated, UnknownGpu, or
-    LeaseRefused if a GPU is out of service or serves another lease.
+    `manifest(cluster_id, epoch)` returns the cluster's GPUs. Raises LeaseRefused if a GPU is out of
+    service or serves another lease. Invalid `uuids` raise Oversized, Duplicated or UnknownGpu.
     """
     book = await read_book(platform)
     lease = book.lease(lease_id)
@@ -61,7 +61,7 @@ async def checked_gpus(
 
 
 def _taken(lease: GpuLease, from_epoch: Epoch, others: Iterable[GpuLease]) -> dict[GpuId, GpuLease]:
-    """Map each GPU that another lease uses during this lease's remaining hours to that lease."""
+    """Find the GPUs that other leases use while `lease` runs. Maps each GPU to the other lease."""
     taken: dict[GpuId, GpuLease] = {}
     for other in others:
         # A placement starts by the next hour or by its lease's start, so checking one hour is

@@ -79,7 +79,7 @@ def _valid_key(published: bytes) -> SshKey | None:
 
 @routes.page("/rent")
 async def rent_page(request: Request, offer: str = "") -> Response:
-    """Show the cheapest offers of GPUs, with the offer of id `offer` preselected."""
+    """Show the cheapest offers of GPUs. `offer` is the id of the offer to preselect."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     offers = (await site.get(LeaseCache).leases(reading.block)).open_offers(reading.block.time)
@@ -98,8 +98,8 @@ async def rent_page(request: Request, offer: str = "") -> Response:
 
 @routes.wallet("/rent")
 async def get_rent(request: Request, gpus: str, hours: str, key: str, offer: str = "") -> Response:
-    """Return the next transaction: the stablecoin approval if needed, otherwise the rental. The SSH
-    key is only validated here. It is published later, once the lease has an id."""
+    """Return the next transaction for renting GPUs: an approval if needed, otherwise the rental.
+    The SSH key is only validated. A later transaction publishes it, once the lease has an id."""
     with typed():
         counts = parse_whole(gpus, "The number of GPUs", "GPU"), parse_whole(hours, "Hours", "hour")
         ssh_key = parse_ssh_key(key.encode())
@@ -158,8 +158,8 @@ async def get_index(
     model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",
     region: Annotated[str, Query(max_length=32, description="Default: all together.")] = "",
 ) -> PriceIndexAnswer:
-    """Returns the median price of recent leases, weighted by GPU-hours, and the leases used. Leases
-    of related parties do not count."""
+    """Returns the median price of recent leases, weighted by GPU-hours. The answer also lists those
+    leases. Leases by related parties are left out."""
     block = (await site_of(request).get(ChainReader).latest()).block
     prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
     return price_index_answer(block, prices)

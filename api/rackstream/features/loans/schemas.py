@@ -102,7 +102,7 @@ class WaitingCall(Model):
 
 
 class LoansAnswer(Model):
-    """A cluster's loans and pending changes. Empty if its shares were issued directly."""
+    """A cluster's loans and pending changes. A cluster without an offering has neither."""
 
     block: AnswerBlock
     cluster_id: int

@@ -32,7 +32,7 @@ STATE_WORDS: Final = {
 
 
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
-    """Explain why a holding rule refuses an investor `wanted` shares, and what would be allowed."""
+    """Explain which holding rule stops the investor from owning `wanted` shares, and its limit."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
             f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"
@@ -64,7 +64,7 @@ def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int
 
 @dataclass(frozen=True)
 class OfferingPage:
-    """An offering's reading, with the labels and sentences that pages show at Unix time `now`."""
+    """An offering's state as read from the chain, with the pages' texts for Unix time `now`."""
 
     reading: OfferingReading
     cluster: ClusterPage
@@ -72,13 +72,12 @@ class OfferingPage:
 
     @property
     def is_open(self) -> bool:
-        """Whether investors can subscribe."""
         status = self.cluster.reading.registered.status
         return self.reading.state is OfferingState.OPEN and status is ClusterStatus.FUNDING
 
     @property
     def awaits_funding(self) -> bool:
-        """Whether the terms are fixed, and the registrar has not opened the funding yet."""
+        """Whether the terms are fixed but the registrar has not yet opened subscriptions."""
         return self.reading.state is OfferingState.OPEN and not self.is_open
 
     @property

@@ -16,7 +16,7 @@ from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares
 from rackstream.types import BPS
 
 WITHDRAWAL_NOTICE_SECONDS: Final = 2 * SECONDS_A_DAY
-"""Subscribers can withdraw until this long before the offering closes, as in Offering.sol."""
+"""Subscribers can withdraw until two days before the offering closes, as in Offering.sol."""
 
 _CLASSES: Final = ("retail", "professional", "institutional")
 
@@ -38,13 +38,13 @@ class Term(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TermSheet:
-    """The terms that a subscriber agrees to, at the Unix second `now`.
+    """The terms that a subscriber agrees to, as of Unix time `now`.
 
     Attributes:
-        charter: The Vehicle's struct `Charter`.
-        limits: The share's `HoldingLimits` in force.
-        loans: The loans' limits, the most senior first.
-        has_vote: Whether the holders can vote. True since release 0.4.0.
+        charter: The offering's fixed limits, as the struct `Charter` of the Vehicle contract.
+        limits: The current limits on who may hold the share, as the struct `HoldingLimits`.
+        loans: The limits of each loan, the most senior loan first.
+        has_vote: Whether the holders can vote. They can in contracts of release 0.4.0 or later.
     """
 
     sale: OfferingTerms
@@ -75,8 +75,8 @@ class TermSheet:
 
     @property
     def locked_until(self) -> dict[str, int]:
-        """The end of each investor class's lock-up as a Unix time, omitting past ones. The earlier
-        of the charter's date and the date currently on chain applies."""
+        """Map each investor class that is still locked up to the Unix time at which that ends. The
+        charter and the share's current limits each have a date, and the earlier one applies."""
         ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 

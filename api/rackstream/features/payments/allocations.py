@@ -55,8 +55,8 @@ async def read_allocations(platform: Platform, cluster_id: int, limit: int) -> l
 
 
 async def _royalty_of(payments: InferencePayments, allocated: DecodedEvent) -> int:
-    """Sum the model royalties of one allocation. They are the RoyaltyAllocated events that directly
-    precede it in its transaction."""
+    """Sum the model royalties of the payment that the event `allocated` records. Its
+    RoyaltyAllocated events come directly before that event, in the same transaction."""
     royalty = 0
     for event in payments.decode_logs((await payments.client.receipt_of(allocated.log)).logs):
         if event.position >= allocated.position:

@@ -79,11 +79,11 @@ class GatewayReader:
         return found
 
     async def statement(self, model: str) -> bytes | None:
-        """Fetch a model owner's statement as JSON, without verifying it. None if it has none."""
+        """Fetch the owner's statement for a model as unverified JSON; None if there is none."""
         return await self.get(f"/v1/models/{quote(model, safe='')}/statement")
 
     async def get(self, path: str, also: int = httpx.codes.OK) -> bytes | None:
-        """GET `path` and return the body, or None for 404. `also` is a second accepted status."""
+        """GET `path` and return the body, or None for 404. Accepts status 200 and status `also`."""
         body = bytearray()
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS), self._http.stream("GET", path) as answer:

@@ -17,14 +17,15 @@ from rackstream.kit.cli.run import Run
 
 
 def directory_of(platform: Platform, connection: Connection) -> Directory:
-    """Return the service directory. It has only stored URLs unless a platform file is in use."""
+    """Return the directory of service URLs. If the connection has no URL of a `platform.json`, the
+    directory knows only the URLs that are cached on disk."""
     url = connection.deployments
     is_file = "://" in url and url.endswith(PATH)
     return Directory(platform.client, platform.oracle.address, url if is_file else None)
 
 
 async def join(connection: Connection, say: Callable[[str], None], *, asks: bool) -> str | None:
-    """Verify the platform, show its admins, and ask to confirm. Returns the KYC page's URL."""
+    """Verify the platform and show its admins, for the user to confirm. Return the KYC URL."""
     platform = await open_platform(connection, "sources", say)
     try:
         admins = await members_of(platform, ADMIN_ROLE)
@@ -51,7 +52,7 @@ async def reporter_urls(connection: Connection, say: Callable[[str], None]) -> l
 async def announce(
     run: Run, directory: Directory, service: Service, url: str, cluster_id: int = 0
 ) -> Announcement:
-    """Sign an announcement of a service's URL, unless one is current. Raises NotAuthorised."""
+    """Sign an announcement of a service's URL, or reuse the existing one. Raises NotAuthorised."""
     url = parse_public_url(url, run.platform.chain_id)
 
     async def sign(message: TypedMessage) -> bytes:

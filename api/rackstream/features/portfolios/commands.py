@@ -122,7 +122,7 @@ async def list_notices(run: Run, owner: Address | None) -> None:
     "--name", default="", help="Makes it a new purchase, if you bought this amount before."
 )
 async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name: str) -> None:
-    """Buy shares of several clusters for one amount, from the open offers.
+    """Spread an amount of dollars over the shares of several clusters, buying from open offers.
 
     If you run it again with the same --dollars and --name, it buys only what is still missing.
     """

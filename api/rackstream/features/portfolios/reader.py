@@ -34,8 +34,8 @@ PARALLEL: Final = 16
 
 @dataclass(frozen=True, slots=True)
 class ClusterProfile:
-    """The facts used to group and value a cluster in a portfolio. `book_usd6` is per share, and 0
-    after retirement. If the cluster has no operator, `operators` contains the issuer instead."""
+    """The facts used to group and value a cluster in a portfolio. `book_usd6` is one share's book
+    value, or 0 if the cluster is retired. If there is no operator, `operators` lists the issuer."""
 
     id: ClusterId
     operators: tuple[Address, ...]
@@ -55,7 +55,7 @@ class Exposure:
 
 @dataclass(frozen=True, slots=True)
 class Valuation:
-    """A portfolio at Unix time `at`. `holdings` has the book value of its shares, by cluster."""
+    """A portfolio at Unix time `at`. `holdings` maps each cluster to the book value held in it."""
 
     holdings: Mapping[ClusterProfile, int]
     claimable_usd6: int
@@ -69,8 +69,8 @@ class Valuation:
 
     @property
     def concentration(self) -> dict[str, list[Exposure]]:
-        """The book value by operator, region and GPU model. A cluster with several operators counts
-        in full for each."""
+        """The book value, grouped by operator, region and GPU model. If a cluster has several
+        operators, its whole value is counted for each operator."""
         return {
             "Operator": self._by(lambda cluster: cluster.operators),
             "Region": self._by(lambda cluster: [cluster.region]),
@@ -197,13 +197,13 @@ class PortfolioReader:
     async def protections(
         self, reading: BlockReader, account: AccountReading
     ) -> dict[ClusterId, list[Protection]]:
-        """The protections of each cluster in which the account holds shares."""
+        """Check the investor protections of each cluster in which the account holds shares."""
         held = sorted(+held_units(account))
         read = partial(self.accounts.notices.protections, reading)
         return dict(zip(held, await map_concurrently(read, held, PARALLEL), strict=True))
 
     async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
-        """Return the proceeds per share if the leading bid wins; None if no bid can win."""
+        """Return what an auction's leading bid would pay per share; None if no bid can win."""
         sale = await self.accounts.notices.sale(reading.block, cluster_id)
         division = sale.winning_division(reading.block.time) if sale else None
         share = (await reading.cluster(cluster_id)).share

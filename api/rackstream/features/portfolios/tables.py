@@ -36,7 +36,7 @@ def positions_table(positions: Sequence[Position]) -> Table:
 
 
 def valuation_tables(valuation: Valuation) -> list[Table | str]:
-    """Build tables of the book value by group and, if a currency is set, of converted amounts."""
+    """Tabulate the portfolio's concentration, and its totals in the chosen currency, if any."""
     parts: list[Table | str] = []
     if valuation.holdings:
         table = table_of("Concentration", "by", "name", "clusters")

@@ -186,7 +186,7 @@ async def get_cancel_offer(request: Request, offer: str = "") -> Response:
 async def get_borrow(
     request: Request, offer: str = "", dollars: str = "", shares: str = ""
 ) -> Response:
-    """Borrow from an offer. By default, the fewest shares that suffice move to the loan wallet."""
+    """Borrow from an offer. `shares` is the collateral; the default is the minimum required."""
     with typed():
         amount = parse_dollars(dollars, "The amount")
         units = parse_shares(shares, "The number of shares") if shares.strip() else None
@@ -216,7 +216,7 @@ async def get_set_price(
 
 @routes.wallet("/share-loan/buy")
 async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
-    """Buy collateral, unless its price has risen above the `shown` one (10⁻⁶ dollars)."""
+    """Buy collateral. Refuses if the price rose over 0.1 % above `shown`, the page's price."""
     with typed():
         units = parse_shares(shares, "The number of shares")
         shown_usd6 = parse_whole(shown, "The price on the page")
@@ -246,7 +246,7 @@ async def _context(request: Request) -> ShareLoanContext:
 
 
 async def _loan(request: Request) -> tuple[ShareLoanContext, ShareLoanId]:
-    """Open the planning context, and find the loan that the request's query names."""
+    """Return a context for planning transactions, and the loan that the query string names."""
     cluster_id = _cluster_id(request)
     borrower = parse_address(request.query_params.get("borrower", ""), "borrower")
     context = await _context(request)
@@ -262,8 +262,12 @@ def _cluster_id(request: Request) -> int:
 async def get_share_loan_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> ShareLoanOffersAnswer:
-    """Returns the open offers to lend against a cluster's shares: public ones, then reserved ones,
-    then unfunded ones, each by rate. Pages read at different blocks can overlap or leave a gap."""
+    """Returns the open offers to lend against a cluster's shares.
+
+    Public offers come first, then offers reserved for one borrower, then offers whose lender cannot
+    pay now. Each group is sorted by interest rate. If the list changes between two requests,
+    paging can repeat or skip an offer.
+    """
     reading = await site_of(request).get(ChainReader).latest()
     cache = site_of(request).get(ShareLoanCache)
     offers = await cache.offers_in(reading.block, reading.known(cluster_id))
@@ -279,8 +283,11 @@ async def get_share_loan_offers(
 async def get_share_loans(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> ShareLoansAnswer:
-    """Returns the loans against a cluster's shares: in auction, called, running, then repaid. Pages
-    read at different blocks can overlap or leave a gap. For the cluster's debt, see `/loans`."""
+    """Returns the loans against a cluster's shares. For the cluster's own debt, see `/loans`.
+
+    Loans are sorted by state: in auction, called, running, repaid. If the list changes between two
+    requests, paging can repeat or skip a loan.
+    """
     cache = site_of(request).get(ShareLoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans_in(reading.block, reading.known(cluster_id))
@@ -322,10 +329,11 @@ async def get_share_loan(
 async def get_account_share_loans(
     request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> AccountShareLoansAnswer:
-    """Returns the loans that this investor's wallets took, then those that this address gave.
+    """Returns an account's loans against shares, first as borrower and then as lender.
 
-    Both are sorted like a cluster's loans. Pages read at different blocks can overlap or leave a
-    gap."""
+    The borrowed loans cover all wallets of the same investor. Each group is sorted like a cluster's
+    loans. If the list changes between two requests, paging can repeat or skip a loan.
+    """
     account = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     cache = site_of(request).get(ShareLoanCache)

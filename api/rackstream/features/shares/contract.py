@@ -13,10 +13,10 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.types import UINT64_MAX, Address
 
 WHOLE: Final = UINT64_MAX
-"""As a frozen amount, this freezes the whole wallet: all shares, future ones, and income."""
+"""The amount that freezes a whole wallet: its current and future shares, and its income."""
 
 NEVER: Final = 2**40 - 1
-"""The expiry of a pledge that lasts until its taker releases it."""
+"""The expiry time for a pledge that never expires. Only the pledge's taker can end it."""
 
 
 TEST_COUNTRY: Final = 528

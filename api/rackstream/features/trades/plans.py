@@ -43,7 +43,7 @@ DEFAULT_HOURS: Final = 24
 MAX_HOURS: Final = 720
 
 REPEAT_SECONDS: Final = EPOCH_SECONDS
-"""An order this soon after a similar trade may be the retry of an interrupted command."""
+"""If a similar trade is more recent than this, an order may be a retry of that trade."""
 
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
@@ -62,10 +62,8 @@ class OfferDraft:
 
 
 class TradePlanner:
-    """Plans trades. Its methods raise TradeRefused before any approval if the trade would fail.
-
-    Raises NotFound if the deployment has no ShareMarket.
-    """
+    """Plans trades. If a trade would fail, the methods raise TradeRefused before the user approves
+    any tokens. The constructor raises NotFound if the deployment has no ShareMarket."""
 
     def __init__(self, platform: Platform, offers: ShareOfferReader | None = None) -> None:
         market = platform.find(ShareMarket)
@@ -121,7 +119,7 @@ class TradePlanner:
         )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
-        """Plan to take `units` of an offer, or all that is left if that is None."""
+        """Plan to take `units` of an offer. None takes all that is left of the offer."""
         offer, now = await self._find(offer_id), await self._platform.now()
         terms, units = offer.terms, offer.left if units is None else units
         share = await self._traded_share(terms.cluster_id)
@@ -200,8 +198,11 @@ class TradePlanner:
         return plan, takes
 
     async def still_open(self, units: Mapping[bytes, int]) -> list[Take]:
-        """Rebuild the trades that a page showed, from `units` by offer id. Raises TradeRefused
-        unless all are still possible, and are either all purchases or all sales in one cluster."""
+        """Rebuild the trades that a page showed. `units` maps each offer's id to its quantity.
+
+        Raises TradeRefused if a trade is no longer possible, if purchases and sales are mixed, or
+        if sales span several clusters.
+        """
         book, now = await self._book(), await self._platform.now()
         posted = [book.offers[key] for key in units if key in book.offers]
         found = await self._offers.covered([row for row in posted if row.is_open(now)], NEXT_BLOCK)
@@ -213,7 +214,8 @@ class TradePlanner:
         return takes
 
     async def steps(self, taker: Address, takes: Sequence[Take], tag: bytes = b"") -> list[Step]:
-        """Build an approval, if needed, and a step per trade. `tag` is appended to each trade."""
+        """Build an approval, if needed, and a step per trade. Each trade's calldata ends in
+        `tag`."""
         first, units, cost = takes[0].offer.terms, units_of(takes), cost_of(takes)
         if first.is_sale:
             if cost > (held := await self._coin.balance_of(taker)):
@@ -287,7 +289,7 @@ class TradePlanner:
         return await self._allow(account, share, units, offered, share_count)
 
     async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
-        """Build the approval for this cost plus the buyer's open bids, if one is needed."""
+        """Build an approval, if needed, that covers both this cost and the buyer's open bids."""
         bids = await self._open_offers(buyer, await self._platform.now(), is_sale=False)
         offered = sum(bid.terms.quote_usd6(bid.left) for bid in bids)
         return await self._allow(buyer, self._coin, cost_usd6, offered, price)
@@ -309,7 +311,7 @@ class TradePlanner:
         offered: int,
         in_words: Callable[[int], str],
     ) -> Step | None:
-        """Build an approval for `amount` plus `offered`, since open offers share the allowance."""
+        """Build an approval, if needed. It adds `offered`, the allowance that open offers need."""
         total = offered + amount
         if await token.read("allowance", account, self.market.address) >= total:
             return None
@@ -359,8 +361,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """Yield offers until one is more than FAR_PERCENT worse than the market price, or than the best
-    offer if there is no market price. An order that names an offer has no such limit."""
+    """Yield offers, and stop at the first that is over FAR_PERCENT worse than the market price.
+    Without a market price, compare with the best offer. An order for a specific offer is exempt."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
@@ -383,7 +385,8 @@ def _check_draft(draft: OfferDraft) -> None:
 class TradeCheck:
     """Checks whether a taker can trade with one offer, and finds quantities that would pass.
 
-    `is_later` marks an order's later trades, which need not reach the minimum holding on their own.
+    Set `is_later` for each trade of an order except the first. The taker's minimum holding is then
+    not checked, because the check cannot see the order's earlier trades.
     """
 
     def __init__(
@@ -479,7 +482,7 @@ _Offer = TypeVar("_Offer", bound=_Identified)
 
 
 def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> _Offer:
-    """Find the one offer whose id starts with the digits in `text`. Raises `refusal`."""
+    """Find the offer whose id starts with `text`. Raises `refusal` unless exactly one matches."""
     digits = _OFFER_ID.fullmatch(text.strip().lower())
     if digits is None:
         raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
@@ -516,9 +519,9 @@ async def holding_bounds(
 async def nearest_passing(
     units: int, bounds: Iterable[int], obstacle: Callable[[int], Awaitable[str | None]]
 ) -> list[int]:
-    """Find the nearest smaller and larger quantities for which `obstacle` reports no problem.
+    """Find the nearest quantities below and above `units` for which `obstacle` finds no problem.
 
-    Each rule allows one or two ranges of quantities, so only the ranges' `bounds` are tried.
+    Only `bounds` are tried. They are the ends of the ranges of quantities that the rules allow.
     """
     passing = [bound for bound in sorted(bounds) if bound > 0 and not await obstacle(bound)]
     smaller = [bound for bound in passing if bound < units]

@@ -51,8 +51,8 @@ routes: Final = Routes(
 async def votes_page(
     request: Request, cluster_id: str, voter: Annotated[str, Query(alias="for")] = ""
 ) -> Response:
-    """Show a cluster's proposals, and the calls that holders can answer. Actions that `voter` has
-    already taken are left out."""
+    """Show a cluster's proposals, and the pending changes that holders can approve or object to.
+    The page does not offer actions that `voter` has already taken."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, loans = reading.known(parse_id(cluster_id)), site.get(LoanCache)
@@ -85,7 +85,7 @@ async def get_delegate(request: Request, address: str, clusters: str, to: str = 
 async def get_propose(
     request: Request, clusters: str, change: str, account: str = "", text: str = ""
 ) -> Response:
-    """The transaction that makes a proposal, or the delegation that it needs first."""
+    """The transaction that makes a proposal. If the proposer must delegate first, returns that."""
     cluster_id = parse_clusters(clusters)[0]
     wanted = await _wanted(site_of(request).platform, cluster_id, change, account.strip())
     return await simulated_step(request, plans.propose, cluster_id, wanted, text)
@@ -94,7 +94,7 @@ async def get_propose(
 async def _wanted(
     platform: Platform, cluster_id: int, change: str, account: str
 ) -> list[plans.Answer | plans.TrusteeRequest]:
-    """Build the calls to propose from the page's form. `change` is the chosen option's value."""
+    """Turn the proposal form into contract calls. `change` is the option that the user chose."""
 
     def successor() -> Address:
         if not account:

@@ -18,7 +18,7 @@ _BEARER: Final = "bearer "
 
 
 def api_key_of(headers: Mapping[str, str]) -> ApiKey | None:
-    """The request's API key. A key of another service is ignored."""
+    """Return the request's API key; None unless it has the prefix of a Rackstream key."""
     given = credential(headers)
     return ApiKey.parse(given) if given.startswith(api_key.PREFIX) else None
 
@@ -30,12 +30,11 @@ async def receipts_reader(
     gateway: Address,
     now: int,
 ) -> tuple[Address, Address | None]:
-    """Authenticate a request to list receipts. Return the payer, and the key whose receipts may be
-    listed (None for all of the payer's keys).
+    """Authenticate a request to list receipts. Return the payer, and the key whose receipts the
+    caller may list. A key of None means that the caller may list all of the payer's receipts.
 
-    An API key is not checked on chain: its holder signed these receipts' vouchers, and may read
-    them even after the key expires. Raises BadApiKey, or Unavailable if a contract account's
-    signature cannot be checked.
+    An expired API key can still read its own receipts, so the key is not checked on chain. Raises
+    BadApiKey, or Unavailable if a contract account's signature cannot be checked.
     """
     given = credential(headers)
     if given.startswith(receipts_token.PREFIX):
@@ -67,8 +66,8 @@ def _own_signature(token: ReceiptsToken) -> bytes:
 
 
 def credential(headers: Mapping[str, str]) -> str:
-    """The key or token in `x-api-key` or in `Authorization`; empty if there is none. Anthropic's
-    clients can send both headers. A value with a Rackstream prefix then takes precedence."""
+    """Return the key or token in `x-api-key` or `Authorization`, or "" if there is none.
+    Anthropic's clients can send both headers, so prefer a value with a Rackstream prefix."""
     authorization = headers.get("authorization", "")
     is_bearer = authorization[: len(_BEARER)].lower() == _BEARER
     given = headers.get("x-api-key", ""), authorization[len(_BEARER) :].strip() if is_bearer else ""

@@ -48,7 +48,7 @@ class Peer:
 
 
 class Peers:
-    """Tracks the gateway's other processes. All share a `secret` derived from the account's key."""
+    """Tracks the gateway's other processes. Each derives the same `secret` from the gateway key."""
 
     def __init__(self, signer: Signer) -> None:
         signature = signer.sign(keccak256(b"Rackstream gateway: secret of its processes"))
@@ -56,7 +56,7 @@ class Peers:
         self._peers: dict[int, Peer] = {}
 
     def follow(self, urls: Mapping[int, str]) -> Mapping[int, Peer]:
-        """Update the peers to match `urls`, by process id. Pending requests to removed peers
+        """Set the peers to `urls`, which maps process ids to URLs. Requests to removed peers
         fail."""
         for process_id in self._peers.keys() - urls.keys():
             self._peers.pop(process_id).close()

@@ -1,10 +1,10 @@
-"""Requests to Ollama's own API.
+"""Builds requests to Ollama's native API, instead of its OpenAI-compatible endpoints.
 
-Ollama's OpenAI endpoints silently cut a prompt that does not fit into the context. Only its own API
-can be told to refuse such a prompt (`truncate`).
+Those endpoints silently truncate a prompt that does not fit into the context. Only the native API
+can reject such a prompt (`truncate: false`).
 
 Ollama has no tokenizer endpoint. To count a prompt's tokens, the gateway requests a one-token
-answer. Ollama caches the prompt, and does not process it again for the real answer.
+answer. This costs little, because Ollama caches the prompt and reuses it for the real answer.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Refunds the unused part of x402 payments that a third party submitted to the stablecoin.
 
-The X402Settler cannot credit that part to the payer, because anybody can sweep the whole payment
-into the cluster's income. So the gateway pays the refund from its own balance:
+Such a payment bypasses the X402Settler, and anybody can then move all of it into the cluster's
+income. The settler cannot credit the payer, so the gateway refunds from its own balance:
 
 1. Refunds are paid one at a time, smallest first, within the gateway's balance and a daily limit.
    Unpaid refunds stay recorded. The limit exists because a payer who owns shares of the cluster
    gets such a payment back twice: as income, and as a refund.
-2. Each refund is an authorisation that is signed and stored before it is sent. Its nonce is derived
-   from the payer and the receipt, and the stablecoin accepts it once. A refund that is sent again
-   after a crash is therefore not paid twice.
+2. Each refund is a signed transfer authorisation, which is stored before it is sent. Its nonce is
+   derived from the payer and the receipt. The stablecoin accepts each nonce only once, so a refund
+   that is sent again after a crash is not paid twice.
 3. A refund is complete once it has enough confirmations.
 """
 
@@ -45,10 +45,7 @@ _IDLE_SECONDS: Final = 2.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class RefundSender:
-    """Sends the refunds of one gateway. `run` is its loop.
-
-    `signer` is the gateway's account; `day_usd6` is the most that it refunds in a day.
-    """
+    """Sends a gateway's refunds from the account of `signer`, at most `day_usd6` a day."""
 
     client: ChainClient
     stablecoin: Stablecoin
@@ -136,8 +133,8 @@ class RefundSender:
         return await self.store.open()
 
     async def _is_payable(self, refund: Refund) -> bool:
-        """Check the gateway's balance, then simulate the refund. Returns whether it would succeed.
-        A refund fails, for example, while deposits are paused."""
+        """Return whether the refund would succeed now. The gateway's balance must cover it, and a
+        simulation must pass. The simulation fails, for example, while deposits are paused."""
         if not await self._can_afford(refund.amount_usd6):
             return False
         try:

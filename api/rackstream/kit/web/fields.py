@@ -1,7 +1,7 @@
-"""Parses the numbers of forms. A field accepts what the pages print, such as "1,000 shares".
+"""Parses numbers in form fields. A field accepts what the pages print, such as "1,000 shares".
 
-A comma before three digits separates thousands, as on the pages. In a price it is refused as
-ambiguous. The functions raise Malformed.
+A comma before three digits is a thousands separator. Only `parse_price` rejects such a comma as
+ambiguous. All parsers raise Malformed for invalid input.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def parse_shares(text: str, field: str) -> int:
 
 
 def parse_whole(text: str, field: str, *units: str) -> int:
-    """A whole number, such as "30 days" with the unit "day"."""
+    """Parse a whole number that may end in one of `units`, such as "30 days" for "day"."""
     whole, rest = divmod(parse_amount(bare_number(text, *units), field), UNIT)
     if rest:
         raise Malformed(field, text, "a whole number")

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from typing import Final
 
 MAX_CLOCK_LAG_SECONDS: Final = 60
-"""The maximum lag of the clock behind the newest block. With a slower clock, the reporter would
-reject the agents' samples as being in the future.
-"""
+"""The most that the reporter's clock may lag behind the newest block's time. If it lagged more, the
+reporter would reject the agents' samples because their times would seem to be in the future."""
 
 
 @dataclass(frozen=True, slots=True)

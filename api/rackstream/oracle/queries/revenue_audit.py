@@ -20,13 +20,13 @@ from rackstream.types import ClusterId
 MAX_HOURS: Final = 24 * 31
 
 MAX_PAYMENTS: Final = 5_000
-"""The maximum collections, settlements and other payments in the requested hours."""
+"""The most payments that one query reads. A gateway's whole batch counts as one payment."""
 
 MAX_RELATIONS: Final = 50_000
-"""The limit on related-party events in a query, since anybody can create any number of them."""
+"""The most related-party events that one query reads. Anybody can create these in any number."""
 
 MAX_SECONDS: Final = 30.0
-"""The time limit of a query, since outsiders control how many events there are to read."""
+"""The time limit of one query. Without it, an outsider could stall queries by emitting events."""
 
 
 class RevenueAuditQuery:

@@ -52,10 +52,10 @@ def request_body(
 
 
 async def read_body(request: Request, limit: int) -> bytes:
-    """Read the request's body, which can be done only once.
+    """Read the request's body. Call this only once for each request.
 
-    Raises Oversized if the body exceeds `limit`. An announced length is checked before anything is
-    read. Raises Malformed if the body is incomplete.
+    Raises Oversized if the body exceeds `limit` bytes, without reading it if Content-Length already
+    shows that. Raises Malformed if the body is incomplete.
     """
     announced = request.headers.get("content-length")
     if announced is not None:

@@ -1,8 +1,8 @@
-"""Customers that send requests to a gateway and pay for each, by voucher or by x402.
+"""Simulated customers that send requests to a gateway and pay for each, by voucher or by x402.
 
-A request is retried while a process restarts. The gateway may have charged the first attempt
-without delivering its answer, so its total can exceed the customers' bills. `repeats` counts the
-retried requests.
+A customer retries a request while a process restarts, and `repeats` counts these retries. The
+gateway may have charged for the first attempt without delivering the answer. The gateway's total
+can therefore be higher than the sum of the customers' bills.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _PARTS: Final = (5, 4, 1)
 _AT_ONCE: Final = 6
 
 _STEP_USD6: Final = 5_000_000
-"""How much a voucher may promise beyond the charges so far. It covers a few dozen requests."""
+"""The most by which a voucher may exceed the charges so far: enough for a few dozen requests."""
 
 # These errors are retried: a payment that waits for a transaction, and rate limiting.
 _COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
@@ -58,8 +58,8 @@ _PATIENCE_SECONDS: Final = 90.0
 class Bill:
     """A request and its cost as known to the customer, in 10⁻⁶ dollars.
 
-    For vouchers the answer contains the cost. For x402 it is computed from the quoted price and the
-    number of tokens in the answer.
+    With a voucher, the gateway's answer states the cost. With x402, the customer computes the cost
+    from the price and the token counts in the answer.
     """
 
     customer: Account
@@ -78,8 +78,6 @@ class Charged:
 
 @dataclass
 class InferenceCustomers:
-    """The customers of the gateway at `url`."""
-
     opened: LocalCluster
     url: str
     chain: LocalChain
@@ -114,8 +112,8 @@ class InferenceCustomers:
         return PromptSource.of(load_corpus())
 
     async def wait_for_gateway_clock(self) -> None:
-        """Wait until the gateway's cached chain time expires. After a clock jump, the gateway would
-        otherwise refuse x402 payments, because their expiry would seem too far in the future."""
+        """Wait until the gateway has seen a jump of the chain's clock. The gateway caches the time,
+        and with the old time it would reject new x402 payments as expiring too late."""
         # Once the gateway answers, it has finished any clock reading from before the jump.
         await self._get("/livez")
         await asyncio.sleep(CACHE_SECONDS)

@@ -38,7 +38,7 @@ LIMITS: Final = {
 
 @dataclass(frozen=True)
 class LoanPage:
-    """A loan's reading, with the derived values that pages show at Unix time `now`."""
+    """A loan's state as read from the chain, prepared for display at Unix time `now`."""
 
     reading: LoanReading
     now: int
@@ -61,7 +61,7 @@ class LoanPage:
 
     @property
     def next_payment(self) -> str:
-        """Describe the next payment: the scheduled amount, plus arrears or less prepayments."""
+        """Explain the next payment as the scheduled amount, adjusted for arrears or prepayments."""
         due, at = self.reading.next_due_usd6, self.reading.next_due_at
         scheduled = next((part.amount_usd6 for part in self.instalments if part.due_at == at), 0)
         # Compute in cents, so that the amounts in the sentence add up.
@@ -117,8 +117,8 @@ def describe_change(change: Change) -> str:
 
 
 def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
-    """List the warnings for a loan's lenders. They cover an incomplete refinancing, and the known
-    risks of contracts before release 0.4.0."""
+    """List the warnings for the lenders of the loan at `rank`. They are warned if the loan that it
+    refinances is not fully repaid, or if the contracts predate 0.4.0 and have known risks."""
     risks, loan, found = reading.old_risks, reading.loans[rank - 1], []
     if risks is None:
         return [

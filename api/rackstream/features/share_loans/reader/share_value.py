@@ -28,7 +28,7 @@ class ShareValue:
     """Measures of the value of one whole share, rounded down.
 
     Attributes:
-        last_trade: The newest trade that is large enough to set a price (REAL_USD6).
+        last_trade: The newest trade of at least REAL_USD6. Smaller trades do not set a price.
         month_usd6: The share's income over 30 days, at the current payout rate.
         book_usd6: The book value; see `book_value_down`.
     """
@@ -80,7 +80,7 @@ def book_value_down(
 ) -> int:
     """Compute a share's book value: depreciated hardware plus reserve minus loans, per share.
 
-    Loans include amounts still to be drawn. The value is 0 without shares, and after retirement.
+    Loan money not yet drawn counts as debt. Returns 0 if the cluster has no shares or is retired.
     """
     if not supply or cluster.status is ClusterStatus.RETIRED:
         return 0

@@ -1,6 +1,6 @@
-"""Add what large clusters need: packed batches, blocks, the agents' progress and closed shards.
+"""Add storage for large clusters: packed sample batches, blocks, agents' progress, closed shards.
 
-Existing batches stay in JSON. Each agent's progress is computed from these batches.
+Existing batches stay in JSON. The migration computes each agent's initial progress from them.
 """
 
 from __future__ import annotations
