@@ -39,8 +39,8 @@ def grants_in(
 ) -> dict[int, AccessGrant]:
     """Return the grants for this machine's GPUs (`uuids`) in one epoch, keyed by lease id.
 
-    A lease that is already open (`opened`) keeps its grant even if it has no GPUs here. Closing it
-    during a curtailment or a move to another machine would delete the holder's files.
+    A lease in `opened` keeps its grant even while it has no GPUs here, as during a curtailment or a
+    move to another machine. Closing the grant would delete the lease holder's files.
     """
     assigned = assign_gpus(leases, epoch)
     own = {gpu_id_of(uuid): split_name(uuid).base for uuid in uuids}

@@ -159,7 +159,7 @@ async def post_application(request: Request) -> OwnApplication:
 
 @public.post("/status")
 async def post_status(request: Request) -> OwnApplication:
-    """Get an application's state. The secret code is sent in the body, because proxies log URLs."""
+    """Get an application's state. Its code is secret and proxies log URLs, so this is a POST."""
     service, body = _service(request), await _body(request, CodeBody)
     return _own(service, await service.decisions.get(body.code))
 

@@ -1,7 +1,7 @@
 """Accepts investors' applications, and records their approval or rejection.
 
-On chain, an attestation overrides any earlier revocation. So each attestation is dated with the
-time of the block that the decision read. A revocation after that block thus still takes effect.
+On chain, an attestation overrides any revocation with an earlier date. So an attestation is dated
+when the approval read the chain, not when it is sent. A revocation in between then stays in force.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ _PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
 """An application without a decision is deleted after this time."""
 
 _MAX_WALLETS: Final = 16
-"""Once an investor has this many wallets, only the KYC provider can add loan wallets. Otherwise a
-thief could fill all 32 wallet slots, and leave none for a replacement wallet."""
+"""An investor with this many wallets needs the KYC provider to add a loan wallet. An investor can
+have at most 32, and a thief must not use them all up: replacing a stolen wallet takes one more."""
 
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """A KYC provider's approval of an application. Without `investor_id`, the wallet stays with the
-    investor that it already belongs to."""
+    """A KYC provider's approval of an application. `investor_id` may be None if the wallet already
+    belongs to an investor."""
 
     investor_id: bytes | None
     country: int
@@ -45,7 +45,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Daily limits on applications: per kind, per IP address, and for test dollars."""
+    """The most applications a day: of each kind, from one IP address, and for test dollars."""
 
     of_kind: int
     from_ip: int
@@ -166,8 +166,8 @@ class Decisions:
         )
 
     async def _for_test(self, new: Application) -> Application:
-        """Approve an application on a test platform, without KYC. On a conflict it stays
-        pending."""
+        """Approve an application without KYC, on a test platform. If that is refused, as for a
+        revoked wallet, the application stays pending."""
         if known := await self._platform.identity.attestation_of(new.wallet):
             approval = Approval(None, known.country, known.investor_class)
         else:

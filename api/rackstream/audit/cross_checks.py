@@ -48,8 +48,9 @@ class CrossChecks(EventReader):
     async def doubts(
         self, cluster_id: ClusterId, to: Block, served_at: Iterable[int] = (), since: int = 0
     ) -> list[ClusterDoubt]:
-        """Return warnings about energy and sales in the hours finalised since block `since`.
-        `served_at` has the times of the cluster's receipts. Raises Unavailable or ChainError."""
+        """Warn of implausible energy and sales in the hours finalised since block `since`.
+        `served_at` has the times of the cluster's inference receipts. Raises Unavailable or
+        ChainError."""
         hours = await self._hours(cluster_id, max(since, self._start), to.number)
         available = {hour.epoch: hour.figures.available_gpu_seconds for hour in hours}
         found = (*energy_doubts(hours), *sales_doubts(available, served_at))
@@ -68,7 +69,7 @@ class CrossChecks(EventReader):
     async def metered(
         self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures], to: int
     ) -> list[MeteredHour]:
-        """Pair each hour in `final` with its specified GPU power. Return the hours oldest first."""
+        """Pair each hour in `final` with a GPU's maximum and idle power then, oldest hour first."""
         hours: list[MeteredHour] = []
         spec, from_epoch = None, 0
         for epoch in sorted(final, reverse=True):

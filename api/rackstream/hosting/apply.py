@@ -1,11 +1,11 @@
 """`rackstream apply`: sends the transactions that make the chain match `rackstream.toml`.
 
-1. Query the model servers, so that a wrong model name stops the command before the next steps.
-2. For a founder: deploy the contracts, and register the reporter.
-3. Register the cluster. Without the registrar's role, write the file for the registrar and stop.
+1. Query the model servers first, so that a wrong model name stops the command early.
+2. If the user runs the platform, deploy its contracts. Register the machine's reporter, if any.
+3. Register the cluster. If the user is not a registrar, write a file for one to register, and stop.
 4. Schedule a change if the specification differs from the file.
 5. Become the cluster's operator, issue the shares, and go live.
-6. Sign the prices, and send the services coins for gas.
+6. Sign the prices of inference, and fund the services' accounts for gas.
 7. Say what still differs from the file, such as a change that waits for its notice period.
 
 Steps 3 to 5 are for the issuer of a cluster. `parties.py` has the steps of the other parties.
@@ -83,7 +83,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
 
 def _keep_record(run: Run, config: Config) -> None:
-    """Save the downloaded deployment record. Refuse one that drops a contract saved earlier."""
+    """Save the downloaded deployment record. Refuse it if it lacks a contract of the saved copy."""
     if "://" not in (url := run.connection.deployments):
         return
     if deployments.path_of(config.records, config.chain_id).exists():
@@ -165,10 +165,11 @@ async def _register(run: Run, config: Config) -> int:
 
 
 async def _find(run: Run, config: Config) -> int | None:
-    """Return the id of the owner's cluster, or None.
+    """Return the id of this account's cluster, or None if it is not registered yet.
 
-    Look for a cluster first registered with the manifest's GPUs, then for the manifest's cluster
-    id. Other settings are ignored, so editing them never registers a second cluster.
+    First look for a cluster that was registered with exactly the manifest's GPUs. Then try the
+    manifest's cluster id. Other settings are ignored, so editing them never causes a second
+    registration.
     """
     platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
     registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)

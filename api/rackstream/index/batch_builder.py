@@ -1,8 +1,8 @@
 """Computes what a range of events adds to the index.
 
 1. Store each event as it is, with the cluster that it concerns.
-2. Load the streams and accounts that the events change, in a few queries.
-3. Replay the events (`domain/revenue/share_replay.py`) and note each state at its block's end.
+2. In a few queries, load the income streams and holders' accounts that the events change.
+3. Replay the events (`domain/revenue/share_replay.py`), and record the state after each block.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def events_of(contract: str) -> Mapping[bytes, Event]:
 
 @cache
 def _cluster_topic(event: Event) -> int | None:
-    """Return the position of `clusterId` among an event's topics, or None if it is not indexed."""
+    """The index of `clusterId` among an event's topics, or None if it is not one of them."""
     names = [name for name, _ in event.indexed]
     return names.index("clusterId") + 1 if "clusterId" in names else None
 
@@ -189,7 +189,7 @@ def _pay(batch: IndexBatch, item: _Replayed, kind: str, account: Address, paid_t
 
 
 def _last_successor(ledger: ShareReplay, account: Address) -> Address:
-    """Return the wallet that finally replaced a lost `account`, or `account` if none did."""
+    """Follow a lost wallet's replacements to the last one. Returns `account` if it has none."""
     known = ledger.accounts.get(Earner(account))
     if known is None or known.successor is None:
         return account

@@ -1,13 +1,13 @@
 """The keeper's main loop, which sends the transactions that are due.
 
 1. Find what is due (`finders.py`).
-2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_s`.
-   The first keeper does the task, and the others find that it is no longer due.
+2. Wait for a delay of up to `turn_s`, which differs for each keeper and task. The keeper with the
+   shortest delay does the task, and the others then find that it is no longer due.
 3. Send the transaction if the gas budget for the last 24 hours allows it, and follow it up until it
    is mined.
 
-A process that is killed loses nothing: due tasks are read from the chain, and a transaction is
-stored before it is sent. A repeated task costs gas, but never pays twice.
+Killing the process loses nothing: due tasks are read from the chain, and a transaction is stored
+before it is sent. If a task is sent twice, gas is wasted, but nobody is paid twice.
 """
 
 from __future__ import annotations
@@ -160,7 +160,8 @@ class Keeper:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def work(self) -> bool:
-        """Send or follow up the first due task's transaction. Return whether one is pending."""
+        """Send or follow up the first due task's transaction. Return False if there was none to
+        send, or if the gas budget is spent."""
         await self._sender.record_outcomes()
         due = [task for finder in self._finders for task in await finder.due()]
         now = asyncio.get_running_loop().time(), self._clock.now()

@@ -1,4 +1,4 @@
-"""Estimates a keeper's daily transactions, to forecast its gas until it has a history."""
+"""Estimates a keeper's daily transactions. The gas forecast uses this until real data exists."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _DISTRIBUTE_BYTES: Final = 150
 
 
 async def planned_day(registry: ClusterRegistry, interval_seconds: int) -> PlannedDay:
-    """Estimate a day's distributions: one for each cluster and interval, at most one an hour."""
+    """Estimate a day's distributions. Each cluster has one per interval, but at most 24."""
     each = max(1, min(_MAX_DISTRIBUTIONS, SECONDS_A_DAY // max(interval_seconds, 1)))
     number = each * max(await registry.cluster_count(), 1)
     return PlannedDay(

@@ -35,8 +35,8 @@ def connect(
     Args:
         node: A URL, a profile's name, a `Web3` with an HTTP provider, or ape's connected provider.
             Default: RACKSTREAM_RPC_URL, or else the profile in use.
-        account: An alias, an eth-account or an ape account. Default: the profile's account, or
-            TEST::0 on a local chain. Reading needs no account.
+        account: An alias, or an account object of `eth_account` or ape. Default: the profile's
+            account, or TEST::0 on a local chain. Reading needs no account.
         deployments: The folder or URL of the deployment record. Default: the profile's, or
             RACKSTREAM_DEPLOYMENTS_DIR, or `deployments/`, or that of any profile for this node.
     """
@@ -62,11 +62,11 @@ def deploy(
     verbose: bool = False,
     **options: object,
 ) -> PlatformClient:
-    """Deploy the contracts at once, write their record, and connect to them.
+    """Deploy the contracts without asking for confirmation, write their record, and connect.
 
-    A recorded deployment is continued or verified, and never deployed again. `options` are the
-    flags of `rackstream platform deploy`, such as `admin="0x…"` or `test_dollar=True`. `verbose`
-    prints each step. The other arguments are those of `connect`.
+    If a record exists, this finishes or verifies that deployment instead of making another.
+    `options` are the flags of `rackstream platform deploy`, such as `admin="0x…"` or
+    `test_dollar=True`. `verbose` prints each step. The other arguments are those of `connect`.
     """
     connection = _connection(node, account, deployments)
     with closing(Runner(connection, standard_output() if verbose else None)) as runner:
@@ -79,7 +79,7 @@ def deploy(
 
 
 async def _check_account(run: Run) -> Address | None:
-    """Check the account now, so that an unknown alias does not fail in the first order."""
+    """Resolve the account now, so that an unknown alias fails in `connect` and not later."""
     return None if run.connection.account is None else run.address
 
 

@@ -6,9 +6,11 @@
    paragraph starts.
 3. The answer ends at the end of a paragraph.
 
-The training text is read as a circle, so every token has a follower. Any two adjacent tokens
-of an answer are also adjacent in the training text, so they do not merge when the answer is
-tokenized again. `rackstream.domain.payments.tokenizer` therefore counts the same number of tokens.
+The training text wraps around at its end, so every token has a follower.
+
+An answer keeps its token count when `rackstream.domain.payments.tokenizer` tokenizes it again. The
+count would fall if two adjacent tokens merged into one. But every adjacent pair also occurs in the
+training text, where it did not merge.
 """
 
 from __future__ import annotations

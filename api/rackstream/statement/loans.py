@@ -1,10 +1,10 @@
 """Reads what loans paid to a lender, and divides each payment into interest and principal.
 
-A loan pays both as one amount. Its events are replayed as `contracts/finance/Facility.sol` does:
+A loan pays both as one amount, so its events are replayed by the rules of `Facility.sol`:
 
 1. A repayment covers interest first. Lenders share it in proportion to their vault shares.
-2. A claim first covers the lender's unclaimed interest, rounded down. The rest is principal.
-3. The loan's interest and principal, and the lender's claims, must equal the contract's figures.
+2. A lender's claim counts as interest up to the unclaimed interest (rounded down), then principal.
+3. As a check, the replayed interest, principal and claims must equal the contract's figures.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Serves a connected wallet's figures, which browser scripts insert into the shared pages."""
+"""Serves a connected wallet's own figures. Pages are the same for all; scripts insert these."""
 
 from __future__ import annotations
 

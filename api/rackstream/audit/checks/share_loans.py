@@ -1,7 +1,6 @@
-"""Recomputes loans against shares from their offers and events, and compares them with the
-contract's events and state.
+"""Checks loans against shares, by replaying them and comparing with the contract's figures.
 
-After a wrong repayment, the replay continues with the amounts on chain.
+If a repayment differs from the replay, the replay adopts the amounts on chain and continues.
 """
 
 from __future__ import annotations
@@ -36,9 +35,10 @@ _LoanId = tuple[ClusterId, Address]
 
 @dataclass(slots=True)
 class _Loan:
-    """A borrower's loan in one cluster. `interest` is the unpaid interest, in 1/INTEREST_SCALE.
+    """A borrower's loan in one cluster. `interest` ÷ INTEREST_SCALE is the unpaid interest.
 
-    `sold_for` and `refinanced` store an amount for the next event of the same transaction.
+    `sold_for` is the price of just sold collateral, and `refinanced` is the debt that a new loan
+    has just repaid. Both are kept to check the next event of the same transaction.
     """
 
     lender: Address = ZERO_ADDRESS
@@ -176,7 +176,7 @@ def _subject(loan_id: _LoanId) -> str:
 
 
 def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
-    """Replay a repayment: whole units of interest, then principal, then fractional interest."""
+    """Replay a repayment. It pays interest (rounded down), then principal, then any rest."""
     amount = fields["interestUsd6"] + fields["principalUsd6"]
     interest, debt = loan.interest_at(now), loan.debt_up(now)
     principal = min(max(0, amount - interest // INTEREST_SCALE), loan.principal)

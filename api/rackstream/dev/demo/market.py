@@ -1,9 +1,9 @@
 """The demo's market: GPUs are leased, and shares sold, through the market's contracts.
 
-1. Before the first hour, each customer rents a third of the GPUs that run from the start, for all
-   hours, and pays in advance. One GPU stays unleased, for the gateway.
-2. After each hour the reporters state each lease's downtime, which comes from the gaps in the
-   trace. The contract refunds the downtime, and the rest of the rent goes to the waterfall.
+1. Before the first hour, three customers rent the GPUs that the trace starts with, for the whole
+   demo, and pay in advance. One GPU stays unleased, for the gateway.
+2. After each hour, the reporters sign each lease's downtime. Gaps in the trace count as downtime.
+   The contract refunds the rent for that time, and the rest goes to the waterfall.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ TRADED_SHARES = 50_000
 """The number of whole shares that are traded, at the offering's price."""
 
 _MAX_LEASED_GPUS = 3_000
-"""The limit of leased GPUs. Each of the three leases must list its GPUs in one transaction."""
+"""The most GPUs to lease, so that each of the three leases can list its GPUs in one transaction."""
 _PATIENCE_SECONDS = 180.0
 _POLL_SECONDS = 0.05
 
 
 def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
-    """Split the GPUs that run from the start among up to three leases. One GPU stays unleased."""
+    """Split the trace's initial GPUs among up to three leases. One GPU stays unleased."""
     start_ms, customers = trace.start_ms, len(dev_accounts.CUSTOMERS)
     running = [series for series in trace.series if series.from_ms <= start_ms + series.interval_ms]
     leased = running[: min(gpu_count - 1, _MAX_LEASED_GPUS)]
@@ -153,8 +153,8 @@ class DemoMarket:
         )
 
     async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
-        """Fetch a lease's statement. Retries until a quorum has seen the hour's report, because
-        reporters can lag or restart."""
+        """Fetch the reporters' statement of a lease's downtime. Reporters can lag or restart, so
+        retry until a quorum of them has seen the hour's report."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         reporters = [reporter.address for reporter in dev_accounts.REPORTERS]
         while True:

@@ -1,4 +1,4 @@
-"""Deploys the contracts, and takes a cluster from its prospectus to tested GPUs and their loans."""
+"""Deploys the contracts, offers a cluster's shares, installs and tests its GPUs, and lends."""
 
 from __future__ import annotations
 
@@ -63,8 +63,8 @@ _WEIGHTS: Final = (40, 25, 20, 10, 5)
 """Each investor's part of the offering, in per cent."""
 
 OPEN_DAYS, DELIVERY_DAYS, LATEST_DAYS = 30, 60, 100
-"""The days that the offering is open, and the days from its close until the GPUs are delivered and
-until the delivery deadline."""
+"""The offering is open for OPEN_DAYS. Counted from its close, the GPUs arrive after DELIVERY_DAYS,
+and the delivery deadline is after LATEST_DAYS."""
 
 _REPORTER: Final = dev_accounts.REPORTERS[0]
 _NOTICE_DAYS: Final = 8
@@ -81,8 +81,6 @@ class Investor:
 
 @dataclass(frozen=True)
 class OfferedCluster:
-    """A cluster whose shares are offered."""
-
     chain: QuietChain
     plan: LifePlan
     platform: Platform
@@ -240,7 +238,7 @@ def _spec(plan: LifePlan) -> dict[str, bytes | int]:
 
 
 def _funding(offered: OfferedCluster) -> list[PlannedCall]:
-    """Plan the calls that give each payer its money, and approve the contract that it pays."""
+    """Plan the calls that give each payer its dollars, and let the right contract spend them."""
     plan, platform = offered.plan, offered.platform
     loans = zip(LENDERS, plan.facilities, offered.facilities, strict=False)
     bids = [(BUYER, plan.bid_usd6), *zip(RIVALS, plan.rival_bids_usd6, strict=False)]
@@ -262,7 +260,7 @@ def _funding(offered: OfferedCluster) -> list[PlannedCall]:
 
 
 def sell_shares(offered: OfferedCluster) -> None:
-    """Subscribe, allot and pay the supplier what is due on order."""
+    """Subscribe for the shares, allot them, and pay the supplier's advance."""
     chain, cluster = offered.chain, offered.cluster_id
     shares = {investor.account.address: investor.shares for investor in offered.investors}
     subscriptions = [

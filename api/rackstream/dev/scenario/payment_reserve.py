@@ -1,6 +1,6 @@
-"""Runs a scenario in the exact model alone, to show the effect of a payment reserve.
+"""Shows what a payment reserve would change, by running a scenario in the Python model alone.
 
-Such a reserve would hold money back for operating cost and debt service. The contracts have none.
+Such a reserve would hold money back for operating cost and loan payments. The contracts have none.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A local chain that is fast enough for years of hourly reports.
 
-Anvil hashes its whole state for every block, which takes longer the more reports there are. Anvil
-skips that hashing on a forked chain, so the scenario runs on a fork of a second, empty anvil.
-Transactions are sent in groups, and each group is mined as one block at a given second.
+Anvil normally hashes its whole state for every block, which gets slower with every report. It skips
+that on a forked chain. So this module starts an empty Anvil, and runs the scenario on a fork of it.
+Transactions are sent in groups, and each group is mined as one block with a given timestamp.
 """
 
 from __future__ import annotations

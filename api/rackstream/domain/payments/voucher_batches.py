@@ -1,6 +1,6 @@
 """Decodes a collected batch of vouchers (`contracts/payments/VoucherBatch.sol`).
 
-The calldata and events show how much each voucher paid for each work (cluster and model).
+The calldata and events show how much each voucher paid for each `Work`: a model on a cluster.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class CollectedPart(NamedTuple):
 
 
 class CollectedEntry(NamedTuple):
-    """An entry of VouchersCollected: the amount that a key paid, and the key's last 40 bits."""
+    """An entry of the event VouchersCollected: what a session key paid, and its last 40 bits."""
 
     payer: Address
     key_tail: int
@@ -116,9 +116,9 @@ def breakdown_of(
 ) -> list[CollectedPart]:
     """Return the amount that each voucher paid for each `Work` (a cluster and model).
 
-    The contract ignores a voucher whose amount is already collected. Such a voucher has no entry,
-    and may refer to a work that is not in `works`. Raises Malformed if any other voucher does so,
-    or if an entry has no voucher.
+    The contract skips a voucher whose amount is already collected, so that voucher has no entry and
+    is not checked here. Raises Malformed if an entry matches no voucher, or if its voucher refers
+    to a work that is not in `works`.
 
     Args:
         entries: The entries of the event VouchersCollected: payer, last 40 bits of the key, amount.
@@ -167,7 +167,7 @@ def breakdown_of(
 def _can_pay(
     voucher: PackedVoucher, amount_usd6: int, paid_usd6: Mapping[tuple[Address, Address], int]
 ) -> bool:
-    """Whether a voucher allows this amount, after what its channel has paid before."""
+    """Whether the voucher can pay this amount, on top of what its channel has already paid."""
     assert voucher.key is not None
     before = paid_usd6.get((voucher.payer, voucher.key), 0)
     if isinstance(voucher.allocation, int):

@@ -1,4 +1,4 @@
-"""A cluster's unbilled busy GPU time, and its income from related parties, by the hour."""
+"""Computes, for each hour, a cluster's busy but unbilled GPU time and its related-party income."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class AuditedHour:
     Attributes:
         paid_usd6: Paid by customers, including platform fee and royalties.
         related_usd6: The part paid by related parties.
-        unknown_usd6: The part paid by unknown payers, because a contract was called in between.
+        unknown_usd6: The part whose payers are unknown, because it came through another contract.
     """
 
     epoch: Epoch
@@ -94,10 +94,10 @@ class AuditedHour:
 
 
 def is_billing_known(gpu_seconds: int, billable_gpu_seconds: int, paid_usd6: int) -> bool:
-    """Whether a period's billable time reflects what customers paid for.
+    """Whether a period's billable time can be trusted to show what customers paid for.
 
-    Agents that do not know which GPU time is paid for report none as billable. This shows as a
-    period with busy time and payments, but no billable time.
+    An agent that does not know which GPU time is paid for reports none as billable. So the result
+    is False if the period has busy time and payments, but no billable time.
     """
     return bool(billable_gpu_seconds or not gpu_seconds or not paid_usd6)
 

@@ -1,6 +1,6 @@
 """The jobs that a reporter and its workers run on stored batches.
 
-The functions import numpy themselves, so that it does not delay the start by 0.1 s.
+numpy is imported inside the functions, because importing it here would slow the start by 0.1 s.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ class RunningAuction(Model):
 
 
 class SaleParts(Model):
-    """The split of the price that was paid, or of the leading bid if the auction closed now."""
+    """How the sale price was split. During the auction: how the leading bid would be split."""
 
     lenders_usd6: BigInteger
     operator_usd6: BigInteger

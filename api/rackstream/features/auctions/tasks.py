@@ -3,8 +3,8 @@
 | task | due when |
 |---|---|
 | close an auction | bidding is over, unless the bid is far below book value or income is paused |
-| let it expire | no bid reached the floor, the default is cured, or 14 days have passed |
-| return a bid | no auction is running, so the bidder cannot use the money again |
+| expire it | no bid met the floor, the default was cured, or bidding ended 14 days ago |
+| return a bid | the auction is over; until then, an outbid bidder can reuse the money |
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class AuctionTasks(TaskFinder):
         return tasks
 
     async def due(self) -> list[Task]:
-        """Return the due tasks. Skip closing auctions if income was paused since `search` ran."""
+        """Return the due tasks, but close no auction if income was paused after `search` ran."""
         tasks = await super().due()
         if tasks and not self._closes_any and await pause(self.platform):
             return [task for task in tasks if not task.purpose.startswith("close")]

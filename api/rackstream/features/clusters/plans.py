@@ -1,7 +1,7 @@
 """Plans for a cluster's life: registration, offices, going live, changes and retirement.
 
-The issuer of an offered cluster is its Vehicle. The trustee then takes it live and changes its
-specification through the Vehicle; everything else needs the consent of its offices.
+The issuer of an offered cluster is a contract, its Vehicle. Through the Vehicle, the trustee takes
+the cluster live and changes its specification. Other actions need the officers' consent.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ async def register(
     *,
     opens_funding: bool = True,
 ) -> Plan:
-    """Plan the first of these registration stages that is not done yet.
+    """Plan the next of the three stages of registering a cluster.
 
-    First, register the cluster. Second, deploy its share token. Third, verify the deployment record
-    and register the token. If `opens_funding`, the third stage also chooses how the operator is
-    paid and opens the funding. An offering must fix its terms before that.
+    Stage 1 registers the cluster. Stage 2 deploys its share token. Stage 3 verifies the deployment
+    record and registers the token. With `opens_funding`, stage 3 also sets how the operator is
+    paid, and opens the funding. An offering cannot open its funding until its terms are fixed.
     """
     registry = platform.registry
     known = await find_registered(platform, cluster, issuer)
@@ -109,9 +109,9 @@ async def _opening(
 async def chooses_available_only(
     platform: Platform, cluster: ClusterFile, *, has_old_vehicle: bool = False
 ) -> bool:
-    """Whether a new cluster pays its operator for available GPUs only. This is the default if the
-    contracts support it. Raises Incoherent if the cluster's file asks for it without such
-    support."""
+    """Whether a new cluster will pay its operator only for available GPUs. That is the default if
+    the contracts support it. Raises Incoherent if they do not, but the cluster's file asks for
+    it."""
     can = not has_old_vehicle and await platform.waterfall.pays_available_only(1) is not None
     if cluster.pay_available_only and not can:
         raise Incoherent(
@@ -258,8 +258,8 @@ async def schedule_spec(platform: Platform, sender: Address, change: Change) -> 
 async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     """Plan to cancel the scheduled specification change. Raises NotFound if there is none.
 
-    A Waterfall of release 0.1.0 may have applied the change early, in a cluster's first hour. The
-    plan then also restores the previous specification.
+    In a cluster's first hour, a Waterfall of release 0.1.0 can apply a change before it is due. If
+    that has happened, the plan also restores the previous specification.
     """
     change = await spec_changes.scheduled(platform, cluster_id)
     if change is None:

@@ -41,8 +41,8 @@ _OFFICES: Final = {
 
 @dataclass(frozen=True, eq=False)
 class Payers:
-    """A cluster's income by payer at a block. `measured` has the figures of the final hours in
-    `days`. `related` has the cluster's officers and its declared related parties."""
+    """A cluster's income by payer, as of one block. `measured` has the final hourly figures for
+    `days`. `related` has the addresses of the cluster's officers and declared related parties."""
 
     reading: BlockReader
     income: IncomeSources
@@ -53,8 +53,8 @@ class Payers:
 
 
 class PayerReader:
-    """Reads and caches the payments that clusters have received. A result may be up to
-    `max_age_seconds` old. `finds_payers` is passed to `RevenueAuditor`."""
+    """Reads and caches the payments that clusters have received, for up to `max_age_seconds`. With
+    `finds_payers`, it also identifies who paid for inference, which costs more node requests."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
@@ -72,7 +72,7 @@ class PayerReader:
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
-        """Read the cluster's payers. On a server, return None if the first read takes too long."""
+        """Like `read`, but if `max_age_seconds` is set, return None instead of waiting long."""
         payers = self.read(reading, cluster_id)
         return await (in_time("payers", payers) if self._max_age_seconds else payers)
 

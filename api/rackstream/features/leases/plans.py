@@ -165,8 +165,8 @@ async def plan_assignment(
     gpu_ids: Collection[GpuId],
     host: str | None = None,
 ) -> Plan:
-    """Plan to assign GPUs to a lease from the next hour on. The login host stays the same unless
-    `host` is given. If `gpu_ids` has fewer GPUs than were rented, the plan states the refund."""
+    """Plan to assign GPUs to a lease from the next hour on. Without `host`, the login host stays
+    the same. If fewer GPUs are assigned than were rented, the plan warns of the hourly refund."""
     lease = (await read_book(platform)).lease(lease_id)
     if host is None:
         if not lease.placements:
@@ -209,8 +209,8 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
 async def plan_settlement(
     platform: Platform, sender: Address, lease_id: int, reporter_urls: Sequence[str]
 ) -> Plan:
-    """Plan to settle some or all of a lease's final hours, with a statement that the reporters have
-    signed. Raises NoStatement if they agree on none."""
+    """Plan to settle some or all of a lease's final hours. This needs the reporters' signed
+    statement of the lease's downtime. Raises NoStatement if they do not agree on one."""
     lease, contract = (await read_book(platform)).lease(lease_id), platform.get(Leases)
     until = min((await platform.oracle.reading(lease.cluster_id)).epoch + 1, lease.until_epoch)
     if until <= lease.settled_until_epoch:
@@ -243,8 +243,8 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """Return the earliest start that leaves SENDING_SECONDS to send the transaction. If the lease
-    would then outlast the offer, return the earliest start without that margin."""
+    """Return the first hour that can still be rented after SENDING_SECONDS. If the lease would then
+    end after the offer does, return the first hour that can be rented right now."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

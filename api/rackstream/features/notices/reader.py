@@ -41,16 +41,16 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId, Epoch
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
-"""How long a notice about a payment from the reserve, or a refunded offering, is shown."""
+"""How long a notice stays after a payment from the reserve, or after an offering's refund."""
 
 _PARALLEL: Final = 16
 
 
 class NoticeReader:
-    """Reads the notices and protections of clusters, with a cache for each block.
+    """Reads the notices and investor protections of clusters, and caches them per block.
 
-    Its attributes are readers that pages share. Methods raise UnknownCluster, Unavailable or
-    ChainError.
+    The web pages also use the readers in its attributes. Methods raise UnknownCluster, Unavailable
+    or ChainError.
     """
 
     def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
@@ -80,8 +80,8 @@ class NoticeReader:
         return dict(zip(ids, found, strict=True))
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
-        """Return the lines that a signer sees before investing in these clusters: their notices
-        and, if `party` is given, that party's protections."""
+        """Return the lines to show before somebody invests in these clusters. They are the
+        clusters' notices, and the protections for the kind of investor `party`, if given."""
         reading, terms = await newest_block(self._platform), list[str]()
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
@@ -215,7 +215,7 @@ class NoticeReader:
 
     @cached(BLOCKS_KEPT)
     async def _replacements(self, block: Block) -> dict[int, int]:
-        """Map each cluster whose issuer is about to be replaced to the earliest time for that."""
+        """Find the clusters whose issuer will be replaced, each with the earliest possible time."""
         platform, found = self._platform, {}
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):

@@ -1,4 +1,4 @@
-"""Warnings for buyers of shares, and about GPUs that are not accepted yet."""
+"""Warns share buyers about refunds, and warns when a GPU acceptance test may miss its deadline."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
 
 
 async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = True) -> list[str]:
-    """Return the warnings about refunds. Set `buys` if the signer buys shares or lends against
-    them: the list then begins with the cluster's promises to holders."""
+    """Return the warnings about an offering's refunds. With `buys`, put the cluster's promises to
+    holders first. Set it if the signer buys shares or lends against them."""
     reading = OfferingReader(platform).read(ClusterId(cluster_id), "latest")
     offering = await unless_broken(reading, ClusterId(cluster_id))
     promises = offering.promises.holders if offering and buys else ()

@@ -3,14 +3,15 @@
 | task | due when |
 |---|---|
 | allot shares | in the seven days after the offering closes; refused investors are retried daily |
-| test the hardware | the test is over, and money waits for it |
+| test the hardware | the test period is over, and a pass would release money |
 | record the delivery | accepted GPUs waited for a new payee, or the shares can be unlocked |
-| pay for the hardware | the contract would pay enough |
-| refund investors | the contract would pay enough to one of them |
-| freeze a lost wallet | it is a holder; before release 0.4.0, also a subscriber or a lender |
+| pay for the hardware | at least the minimum is due to the supplier |
+| refund investors | at least the minimum is due to an investor |
+| freeze a lost wallet | it has shares or income; before 0.4.0, also a subscription or loan |
 
-Before release 0.5.0, the hardware is not paid for while a change of the payee is pending. Before
-release 0.4.0, such a change also delays the test, since a passed test releases money at once.
+The minimum is the keeper's `least_usd6`. Before release 0.5.0, the keeper does not pay the supplier
+while a change of the payee is pending. Before release 0.4.0, it also postpones the test then,
+because in those contracts a passed test pays the supplier at once.
 """
 
 from __future__ import annotations
@@ -49,7 +50,8 @@ from rackstream.types import Address, ClusterId, Epoch
 _log = structlog.get_logger(__name__)
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
-"""The keeper retests the hardware after this time. Lending needs a test passed within 14 days."""
+"""How often the keeper repeats the hardware test while a loan takes deposits. A deposit is accepted
+only if a test was passed in the last 14 days."""
 
 _PARALLEL_CALLS: Final = 16
 
@@ -198,7 +200,7 @@ class OfferingTasks(TaskFinder):
 
 
 class LostWalletTasks(TaskFinder):
-    """Freezes lost wallets early: once a payment to such a wallet is due, anybody can send it."""
+    """Freezes lost wallets before money is due to them, since anybody could trigger the payment."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
@@ -246,7 +248,7 @@ class LostWalletTasks(TaskFinder):
 
 
 class DeliveryWatch(TaskFinder):
-    """Warns if a dispute could cost a supplier its payment. Applies only before release 0.4.0."""
+    """Warns if a dispute could delay a test so that the supplier is not paid (before 0.4.0)."""
 
     LOOP = "watch"
 
@@ -282,7 +284,6 @@ def _task(purpose: str, step: Step) -> Task:
 
 
 def _can_refund(state: OfferingState, totals: OfferingTotals) -> bool:
-    """Whether the offering can owe any investor a refund."""
     is_unissued = totals.subscribed_shares > totals.issued_shares
     return state in (OfferingState.SETTLED, OfferingState.FAILED) or (
         state is OfferingState.SOLD and is_unissued

@@ -67,8 +67,8 @@ async def view_operator(run: Run, operator: Address | None) -> None:
 async def register(run: Run, key: Address, possession: str, bond: int | None) -> None:
     """Register a reporter's key with a bond, or replace the key.
 
-    A new key takes effect at once if the operator is in no reporter set. Otherwise anybody can
-    activate the key a day later: `rackstream reporter set activate`.
+    A new key takes effect at once if the reporter's operator is not in a reporter set. Otherwise it
+    waits for a day; then anybody can activate it with `rackstream reporter set activate`.
     """
     from rackstream.domain.signing.codec import parse_hex
     from rackstream.features.reporters.plans import reporters
@@ -130,7 +130,7 @@ async def add_bond(run: Run, usd6: int, again: bool) -> None:
 
 @bonds.sends("leave", signer="the operator")
 async def leave(run: Run) -> None:
-    """Request your bond back. It remains subject to penalties for another 14 days."""
+    """Request your bond back. For 14 more days, penalties can still be taken from it."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.leave(run.platform, run.address))
@@ -218,9 +218,10 @@ async def open_dispute(
     url: str | None,
     gpu: str | None,
 ) -> None:
-    """Dispute posted figures, with a statement for the arbiter or with a proof.
+    """Dispute figures that the reporters have posted.
 
-    Figures can be disputed until their dispute window ends.
+    Give either a statement for the arbiter, or a proof that the contract checks. This is possible
+    only until the figures' dispute window ends.
     """
     from rackstream.features.reporters.plans import disputes
 
@@ -308,7 +309,7 @@ async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
 async def prove_equivocation(run: Run, evidence: Path) -> None:
     """Prove that a reporter signed two different reports in the same round.
 
-    FILE is one entry of a reporter's GET /v1/equivocations, as JSON.
+    FILE holds the proof as JSON. Copy one entry from any reporter's GET /v1/equivocations.
     """
     from rackstream.config_files import read_text
     from rackstream.features.reporters.plans import disputes
@@ -341,7 +342,7 @@ async def pay_rewards(run: Run, wallet: Address | None) -> None:
 @click.argument("seconds", type=WINDOW)
 @allow_stale_option
 async def set_window(run: Run, seconds: int, allow_stale: bool) -> None:
-    """Set how long figures can be disputed: at most a day. With 0 they are final at once."""
+    """Set how long figures can be disputed, up to a day. 0 makes figures final at once."""
     from rackstream.features.reporters.plans import disputes
 
     await run.send(

@@ -21,8 +21,8 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """A share's limits and excluded countries. Scheduled changes can be applied from `limits_at`
-    and `countries_at`, which are None if no change is scheduled."""
+    """A share's holding limits and excluded countries. `limits_at` and `countries_at` are the
+    earliest times to apply a scheduled change of each; None if none is scheduled."""
 
     cluster_id: int
     holders: int
@@ -36,8 +36,8 @@ class Rules:
 
 @dataclass(frozen=True, slots=True)
 class Pledge:
-    """The shares that an owner has pledged to one taker, in 10⁻⁶ share. `assigned` is the part
-    whose income goes to `payee`. Without `expires_at`, only the taker can end the pledge."""
+    """Shares that an owner has pledged to `taker`, in 10⁻⁶ shares. The income of the `assigned`
+    part goes to `payee`. If `expires_at` is None, the pledge lasts until `taker` ends it."""
 
     cluster_id: int
     taker: Address
@@ -55,8 +55,8 @@ async def new_attestation(
     investor_class: int,
     seconds: int,
 ) -> Attestation:
-    """Build an attestation that is valid from now for `seconds`. Its date is after the wallet's
-    last attestation or revocation, as the contract requires."""
+    """Build an attestation that is valid from now for `seconds`. It is dated after the wallet's
+    last attestation or revocation, because the contract refuses any earlier date."""
     known = await platform.identity.attestation_of(wallet)
     revoked_at = await platform.identity.read("investorRevokedAt", investor_id)
     newest = await platform.client.block()
@@ -65,7 +65,7 @@ async def new_attestation(
 
 
 async def is_admitted(platform: Platform, wanted: Attestation) -> bool:
-    """Whether the wallet may receive shares now, with this investor id, country and class."""
+    """Whether the wallet is now admitted with the investor id, country and class in `wanted`."""
     known = await platform.identity.attestation_of(wanted.wallet)
     return (
         known is not None

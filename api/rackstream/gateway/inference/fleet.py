@@ -10,11 +10,13 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
      "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
 `models` maps the name that customers use to the server's own name. `templateTokens` is the maximum
-number of tokens that the server adds to a prompt. A server gets no requests while one of its `gpus`
-is leased. Full servers are used only if all are full. Servers are ranked by:
+number of tokens that the server adds to a prompt.
+
+A server gets no requests while one of its `gpus` is leased. A server without a free slot is chosen
+only if no other has one. The remaining servers are ranked by:
 
 1. reliability: the server has not failed recently, and its cluster is reliable (`ClusterHealth`);
-2. the maximum cost of the request there, plus 2 % for each 10 ms of round trip, up to 20 %;
+2. the request's maximum cost, with a penalty of 2 % per 10 ms of round trip (at most 20 %);
 3. the share of the server's slots in use;
 4. the recent latency to the first byte.
 """
@@ -54,7 +56,7 @@ MAX_SLOTS: Final = 100_000
 MAX_TEMPLATE_TOKENS: Final = 100_000
 
 OFFER_SECONDS: Final = 300.0
-"""How long the price of an x402 offer holds: enough for a person to confirm a payment."""
+"""How long the price in an x402 offer stays valid: long enough for a person to confirm payment."""
 
 _DISTANCE_STEP_MS: Final = 10
 _DISTANCE_STEP_BPS: Final = 200
@@ -70,8 +72,8 @@ _UPSTREAM_KEYS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ClusterHealth:
-    """A cluster's on-chain status. It is reliable if its figures are recent and it is at least 95 %
-    available."""
+    """A cluster's status on chain. A cluster is reliable if its figures are not stale, and its GPUs
+    were available for at least 95 % of the time since it went live."""
 
     is_live: bool
     is_reliable: bool
@@ -110,7 +112,7 @@ class Choice(NamedTuple):
 
 
 class LowestLoad:
-    """Tracks a cluster's minimum load over a sliding window of OFFER_SECONDS."""
+    """Tracks a cluster's lowest load during the last OFFER_SECONDS."""
 
     def __init__(self) -> None:
         # Times and loads, both increasing: a load is forgotten when a lower one follows.
@@ -203,12 +205,12 @@ class Fleet:
     def choices(
         self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
     ) -> list[Choice]:
-        """List the servers for a request of at most `max_usage` tokens, best first. With `regions`,
-        only clusters in those regions count.
+        """List the servers for a request of at most `max_usage` tokens, best first. If `regions` is
+        given, list only servers of clusters in those regions.
 
         Raises UnknownModel if the fleet has no quote for the model, and NotFound if no cluster in
-        the regions serves it. Raises UpstreamUnavailable if no quote is valid now, no cluster is
-        live, or all servers are leased.
+        the regions serves it. Raises UpstreamUnavailable if every server is leased, belongs to a
+        cluster that is not live, or lacks a valid quote.
         """
         served_models = self._by_model.get(model)
         if served_models is None:
@@ -299,8 +301,10 @@ def load_fleet(
 
 
 def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedModelStatement]:
-    """Parse the fleet's model statements, and check their owners against the quotes. Signatures are
-    checked separately, with the ModelRegistry."""
+    """Parse the fleet file's model statements, and check that the quotes name the same owners.
+
+    The statements' signatures are not checked here, because that needs the ModelRegistry contract.
+    """
     if "statements" not in _object(content, "fleet"):
         return []
     found = dict[str, SignedModelStatement]()

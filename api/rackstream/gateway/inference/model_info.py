@@ -1,6 +1,6 @@
 """Queries model servers for their models' limits and for the token counts of prompts.
 
-OpenAI's protocol has no endpoint for counting, so each server needs its own:
+OpenAI's protocol has no endpoint for counting tokens, so the method depends on the server:
 
 | server | tokens of a request |
 |---|---|
@@ -9,7 +9,8 @@ OpenAI's protocol has no endpoint for counting, so each server needs its own:
 | llama.cpp | `/apply-template`, then `/tokenize` |
 | Ollama | a one-token answer (`ollama`); this uses GPU time, so only for paid requests |
 
-If a model has an owner's statement, servers are asked which weights they run (`ReportedWeights`).
+If a model's owner has signed a statement about it, its servers are also asked which weights they
+have loaded (`ReportedWeights`). Whatever a server does not report stays unknown.
 
 Whatever a server does not report stays unknown.
 """
@@ -110,13 +111,13 @@ class ModelInfo:
         return None if known is None else known.context_tokens or known.trained_tokens
 
     def runs(self, served: ServedModel, *software: Software) -> bool:
-        """Whether the server is known to run one of these programs."""
+        """Whether the server is known to run one of the programs in `software`."""
         known = self._known.get(_key(served))
         return known is not None and known.software in software
 
     async def require_fitting(self, served: ServedModel, request: InferenceRequest) -> None:
-        """Check that the prompt fits into the context of an Ollama server, which would silently
-        truncate it. Raises UpstreamAnswered if it is too long, or UpstreamUnavailable."""
+        """Check that the prompt fits into the model's context if the server is Ollama, which would
+        silently truncate it. Raises UpstreamAnswered if it is too long, or UpstreamUnavailable."""
         known = self._known.get(_key(served))
         if known is None or known.software is not Software.OLLAMA:
             return
@@ -149,11 +150,11 @@ class ModelInfo:
         return await self._upstreams.ask(served.upstream, *question)
 
     async def count_input(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        """Query the server for the request's input token count, including its chat template.
+        """Ask the server how many input tokens the request has, including the chat template.
 
-        The call takes at most COUNT_SECONDS. Returns None if the server cannot count, or if the
-        request has several prompts. After a failure, the server is not queried for a while. Counts
-        are cached for OFFER_SECONDS, so that the paid request costs what its x402 offer said.
+        This takes at most COUNT_SECONDS. Returns None if the server cannot count, or if the request
+        has several prompts. After a failure, the server is not asked for a while. A count is cached
+        for OFFER_SECONDS, so that a request resent with an x402 payment costs what was offered.
         """
         prompt = request.prompt
         if request.fields.get("documents") or request.fields.get("suffix"):

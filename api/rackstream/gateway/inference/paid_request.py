@@ -1,10 +1,10 @@
-"""Serves one paid request, from the held payment to the receipt.
+"""Serves one paid request, from reserving its cost to issuing its receipt.
 
-1. The payment reserves the request's cost at the most expensive server that can serve it.
+1. Enough money is reserved to pay the most expensive server that might get the request.
 2. The servers are tried in the fleet's order until one begins a successful answer. Until then
    nothing is charged. If all servers are full, the request waits for a slot (`slots`).
-3. A non-streamed answer is metered, charged and recorded before it is sent. A payment that needs
-   settling is settled before the charge.
+3. For a non-streamed answer, the tokens are counted, the payment is settled if it needs that, and
+   the charge is recorded. Only then is the answer sent.
 4. A stream is charged while it is sent (`streamed_answer`).
 """
 
@@ -44,10 +44,10 @@ from rackstream.types import Address, ClusterId, Digest
 _log = structlog.get_logger(__name__)
 
 _COUNT_ABOVE_TOKENS: Final = 2_000
-"""Shorter prompts cost so little that counting them is not worth a call to the server."""
+"""The server is asked to count a prompt only if it may have more tokens than this."""
 
 _BYTES_PER_TOKEN: Final = 3
-"""The size of a token in estimates: a little less than in English text or in code."""
+"""Bytes per token, for estimates. English text and code have a little more, so this errs high."""
 
 
 class WholeAnswer(NamedTuple):
@@ -104,10 +104,10 @@ class PaidInference:
     async def count_input(
         self, request: InferenceRequest, choices: list[Choice]
     ) -> InferenceRequest:
-        """Count a long prompt's tokens, so that the payment need not cover one token per byte.
+        """Count a long prompt's tokens. Without a count, the payment must cover a token per byte.
 
-        Returns the request with `template_tokens` set, and `counted_input` if a count was needed
-        and available. Raises UpstreamAnswered if a chat is too long for every server.
+        Returns a copy of the request with `template_tokens` set, and with `counted_input` if the
+        server counted. Raises UpstreamAnswered if a chat is too long for every server.
         """
         if template_tokens := max(choice.served.template_tokens for choice in choices):
             request = replace(request, template_tokens=template_tokens)

@@ -1,8 +1,9 @@
-"""x402's facilitator over HTTP: `/supported`, `/verify` and `/settle`.
+"""The HTTP API of an x402 facilitator: `/supported`, `/verify` and `/settle`.
 
 Other x402 servers can have their payments verified and settled here. A payment to one of this
-gateway's clusters goes through the settler contract, and no part is refunded. Any other recipient
-must be in `payees`, and gets a single transfer for which this gateway pays the gas.
+gateway's clusters is settled in full through the settler contract; nothing is refunded. A payment
+to anybody else is a plain transfer. This gateway pays its gas, so the recipient must be in
+`payees`.
 """
 
 from __future__ import annotations
@@ -61,9 +62,8 @@ class Facilitator:
         return {"isValid": True, "payer": payer}
 
     async def settle(self, body: bytes) -> dict[str, Any]:
-        """Settle a payment. Repeated calls settle it once. After Unavailable, a repeated call
-        continues the settlement.
-        """
+        """Settle a payment. It is safe to call this again: the payment is settled only once. If
+        this raises Unavailable, call it again to continue."""
         exact = self.exact
         try:
             payment, offer = self._parse(body)
@@ -96,7 +96,6 @@ class Facilitator:
 
 
 def facilitator_routes(facilitator: Callable[[], Facilitator]) -> APIRouter:
-    """Build the routes `/supported`, `/verify` and `/settle`."""
     routes = APIRouter(tags=["facilitator"], responses=problems(429))
 
     @routes.get("/supported", summary="List supported kinds of payment")

@@ -1,7 +1,7 @@
-"""Accounts by alias: test accounts, encrypted keystore files, and accounts of ape's plugins.
+"""Finds accounts by alias: test accounts, encrypted keystore files, and accounts of ape's plugins.
 
-Keystore files lie in ape's folder, so `ape accounts` and `rackstream account` see the same ones.
-A keystore elsewhere is named by its path, which ends in `.json`.
+Keystore files are kept in ape's folder, so `ape accounts` and `rackstream account` share them. To
+use a keystore file in another folder, give its path as the alias. The path must end in `.json`.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
 """Detects equivocation: a reporter signs two different reports of a cluster in the same round.
 
-1. Every signed report that this reporter sees is stored: proposals from peers, the peers'
-   signatures under its own proposals, and reports on chain.
+1. This reporter stores the signed reports that it sees: peers' proposals, peers' signatures of its
+   own proposals, and reports on chain.
 2. After each new report, and every 30 s, this reporter asks its peers for the signed reports of the
    last two finished epochs. This finds a reporter that sends different reports to different peers.
-3. A report is stored only if a current reporter signed it. A malicious reporter could sign any
-   number of reports, so storage is limited to the last day's epochs, and to rounds up to the next
-   one. MAX_REPORTS_PER_ROUND and MAX_REPORTS_PER_EPOCH also limit each signer.
+3. A malicious reporter could sign any number of reports, so storage is limited. The signer must be
+   a current reporter, the epoch about a day old at most, and the round at most one ahead of the
+   current one. MAX_REPORTS_PER_ROUND and MAX_REPORTS_PER_EPOCH also limit each signer.
 
 `/v1/equivocations` serves the proofs, in the form that the contract accepts.
 """
@@ -47,15 +47,15 @@ _PEERS_SECONDS: Final = 30.0
 _PAUSE_SECONDS: Final = 5.0
 
 MAX_REPORTS_PER_ROUND: Final = 4
-"""The maximum number of reports stored per signer and round. Two prove equivocation."""
+"""The most reports stored per signer and round. Two are already enough to prove equivocation."""
 
 MAX_REPORTS_PER_EPOCH: Final = 256
-"""Reports stored for each signer and epoch. An honest reporter signs one per round, so this is
-enough for four hours without a quorum."""
+"""The most reports stored per signer and epoch. An honest reporter signs one per round, and reaches
+this limit only after four hours of rounds without a quorum."""
 
 TRACKED_EPOCHS: Final = 1 + GRACE_SECONDS // EPOCH_SECONDS
-"""Reports are stored for this many epochs before the current one: those that can still be
-reported in time, and one more."""
+"""How many past epochs' reports are stored. This covers the epochs that can still be reported
+within the grace period, plus one."""
 
 _MAX_PROOFS: Final = 100
 
@@ -92,7 +92,7 @@ class EquivocationDetector:
                 await asyncio.wait_for(self._wake.wait(), _PEERS_SECONDS)
 
     async def record_report(self, report: Report, signature: Signature) -> None:
-        """Store a report and one signature under it. Raises StoreUnavailable."""
+        """Store a report together with one signature of it. Raises StoreUnavailable."""
         await self.record(
             SignedReport(
                 report.reporter_set_id,

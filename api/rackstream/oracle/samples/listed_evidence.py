@@ -1,5 +1,5 @@
-"""Evidence under versions 1 and 2 of the rules: a proposal lists its batches, and the samples form
-one flat tree. This is enough for about 10,000 GPUs."""
+"""The samples behind a report under rules versions 1 and 2. There, a proposal lists every batch,
+and all samples form one Merkle tree without shards. That scales to about 10,000 GPUs."""
 
 from __future__ import annotations
 
@@ -151,11 +151,8 @@ class ListedEvidence:
                 )
 
     async def _fetch(self, ids: Collection[Digest], peers: Sequence[Peer]) -> list[Digest]:
-        """Download missing batches from the peers, one peer after the other.
-
-        Returns the ids that no peer delivered or whose batches are invalid: a lying peer can list
-        batches that do not exist.
-        """
+        """Download missing batches, trying the peers in turn. Returns the ids for which no peer
+        sent a valid batch. A dishonest peer can list ids of batches that do not exist."""
         missing = await self.store.missing(ids) if ids else []
         for peer in peers:
             limit = asyncio.Semaphore(_PARALLEL_DOWNLOADS)
@@ -213,8 +210,8 @@ class ListedEvidence:
 
 
 async def _batches_of(peer: Peer, clusters: Collection[ClusterId], epoch: Epoch) -> list[Digest]:
-    """Request the ids of the peer's batches. Stop at the first failure, because several timeouts
-    would take longer than the round."""
+    """Request the ids of the peer's batches. Stop at the first failed request: waiting for several
+    timeouts would take longer than a round of proposals."""
     ids: list[Digest] = []
     ordered = sorted(clusters)
     try:

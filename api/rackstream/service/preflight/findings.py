@@ -10,7 +10,7 @@ from rackstream.errors import ConfigurationError, RackstreamError
 
 
 class Verdict(Enum):
-    """GOOD: correct. BAD: prevents the service from working. NOTED: worth knowing."""
+    """A check's result. GOOD is fine, BAD stops the service from working, and NOTED is a remark."""
 
     GOOD = "✓"
     BAD = "✗"

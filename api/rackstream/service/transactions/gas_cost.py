@@ -37,7 +37,7 @@ class GasCost:
             self._wei_per_example = await self._client.l1_fee(EXAMPLE)
 
     def usd6(self, gas: int, data_bytes: int) -> int:
-        """Return a transaction's cost in 10⁻⁶ dollars, rounded up. `data_bytes` is the size of the
-        signed transaction, for which OP-stack chains also charge."""
+        """Return a transaction's cost in 10⁻⁶ dollars, rounded up. `data_bytes` is the signed
+        transaction's size. OP Stack chains charge for that size in addition to the gas."""
         wei_by_example = gas * self._wei_per_gas * len(EXAMPLE) + data_bytes * self._wei_per_example
         return -(-wei_by_example * self._coin_usd * _USD6 // (_WEI * len(EXAMPLE)))

@@ -25,10 +25,10 @@ def make_app(
     definitions: Mapping[str, Any] | None = None,
     for_openai_clients: bool = False,
 ) -> FastAPI:
-    """Create an application. Its `/docs` is a Swagger UI that loads nothing from other hosts.
+    """Create a FastAPI application. Its `/docs` page loads nothing from other hosts.
 
-    `definitions` are schemas for the documentation that no endpoint returns as a model.
-    `for_openai_clients` adds OpenAI's error object to all errors.
+    `definitions` are extra schemas for the documentation, which FastAPI cannot find in the
+    endpoints. `for_openai_clients` adds an error object in OpenAI's format to every error response.
     """
     app = FastAPIOffline(
         title=title,
@@ -60,7 +60,7 @@ async def get_livez() -> dict[str, bool]:
 
 
 def add_routes(app: FastAPI, router: APIRouter) -> None:
-    """Add routes without `include_router`, which analyses them again during the first request."""
+    """Add a router's routes. `include_router` would slow the first request by re-analysing them."""
     app.routes.extend(router.routes)
 
 

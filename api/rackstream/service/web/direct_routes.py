@@ -11,7 +11,7 @@ from starlette.middleware import Middleware
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 Endpoints = Mapping[str, Callable[[Request], Awaitable[Response]]]
-"""Endpoints for POST that take only the request, by their path."""
+"""Maps paths to POST endpoints whose only argument is the request."""
 
 
 def post_directly(app: FastAPI, endpoints: Endpoints) -> None:

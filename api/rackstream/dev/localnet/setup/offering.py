@@ -1,6 +1,7 @@
-"""Takes the first cluster from its offer to going live. Each step is signed by its own party.
+"""Runs the first cluster's offering until the cluster is live.
 
-The chain's clock moves on by OFFERING_SECONDS.
+Each step is signed by the party that would sign it in reality. The steps advance the chain's clock
+by OFFERING_SECONDS in total.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ class OfferingSetup:
     def __init__(
         self, actors: Actors, cluster_id: int, cluster: ClusterFile, now: int, deliver_by: int
     ) -> None:
-        """`deliver_by` is the deadline (Unix second) for paying for GPUs and for lending."""
+        """`deliver_by` is the Unix time after which GPUs are not paid for and lending ends."""
         self._actors, self._chain = actors, actors.chain
         self._offering = actors.platform.get(Offering)
         self._offered_at = now
@@ -92,7 +93,7 @@ class OfferingSetup:
         )
 
     async def subscribe(self) -> None:
-        """Six investors pay into the escrow; a holding rule refuses a seventh."""
+        """Let six investors pay into the escrow. A seventh tries, but breaks a holding rule."""
         for investor, shares in SUBSCRIPTIONS.items():
             await self._subscribe(investor, shares)
         refused = dev_accounts.REFUSED_INVESTOR
@@ -107,7 +108,7 @@ class OfferingSetup:
         await self._subscribe(dev_accounts.REFUNDED_INVESTOR, REFUNDED_SHARES)
 
     async def allot(self) -> None:
-        """Issue the shares, refund an investor whose admission is revoked, and pay the advance."""
+        """Issue shares, refund an investor who lost admission, and pay the supplier's advance."""
         actors, cluster_id, closes_at = self._actors, self._cluster_id, self._plan.sale.closes_at
         investor = dev_accounts.REFUNDED_INVESTOR
         await self._chain.move_to(closes_at)

@@ -26,7 +26,7 @@ class Rate(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class GrowingAmount:
-    """An amount of money that grows every second, starting at `usd6` with its first rate."""
+    """An amount that grows every second. `usd6` is its value when the first of `rates` starts."""
 
     usd6: int
     rates: tuple[Rate, ...]
@@ -104,8 +104,8 @@ class IncomeSplit:
 
     @property
     def rounded(self) -> Mapping[str, int]:
-        """Round the parts to cents, so that they add up to the rounded-down total. The holders'
-        part is rounded down, as on all pages. Parts of a total below a dollar are not rounded."""
+        """Round the parts to cents, so that they add up to the total rounded down. The holders'
+        part is always rounded down, to match other pages. A total below $1 is left unrounded."""
         if self.total < UNIT:
             return self.parts
         cents = add_up_in_cents([*self.parts.values()][::-1])
@@ -189,5 +189,4 @@ class ClusterPage:
 
 
 async def cluster_page(reading: BlockReader, cluster_id: int) -> ClusterPage:
-    """Read a cluster and derive its figures. Raises UnknownCluster."""
     return ClusterPage(await reading.cluster(cluster_id), reading.block.time)

@@ -1,4 +1,4 @@
-"""Plans deposits to a loan, repayments from outside, and lenders' claims."""
+"""Plans deposits to a loan, repayments with a payer's own money, and lenders' claims."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, price, utc
 from rackstream.types import Address, ClusterId
 
 _ALL: Final = 2**256 - 1
-"""A deposit of this amount lends whatever is lendable in its block."""
+"""As a deposit's amount, this means: as much as the loan accepts when the deposit is mined."""
 
 _CAPS: Final = {
     LendingLimit.PRINCIPAL: "that is what the loan's principal has left",
@@ -114,8 +114,8 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Plan to repay the last cents of the loan that `facility` refinanced. This ends the old
-    lenders' rights. The plan is empty if a dollar or more is owed, or `lender` cannot pay."""
+    """Plan to repay the last cents of the old loan that `facility` refinanced, which ends the old
+    lenders' rights. The plan is empty if the old loan owes $1 or more, or `lender` cannot pay."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))

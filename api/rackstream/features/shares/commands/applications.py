@@ -55,7 +55,7 @@ def list_applications(is_all: bool, **options: Any) -> None:
 def approve(
     code: str, investor_id: str | None, reference: str | None, salt: str | None, **options: Any
 ) -> None:
-    """Approve an application, which admits its wallet. A renewal keeps its investor id."""
+    """Approve an application, which admits its wallet. A renewal needs no new investor id."""
     person = given_investor_id(investor_id, reference, salt)
     names = "country", "investor_class", "days", "add_wallet", "reinstate"
     body = {name: options.pop(name) for name in names} | {

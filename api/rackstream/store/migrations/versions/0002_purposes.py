@@ -1,4 +1,4 @@
-"""Let transactions have other purposes than reports; add indexes for pending rows."""
+"""Let stored transactions serve purposes other than reports, and index the pending rows."""
 
 from __future__ import annotations
 
