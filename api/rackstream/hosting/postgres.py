@@ -100,8 +100,7 @@ class Postgres:
 
     @contextmanager
     def running(self) -> Iterator[Postgres]:
-        """Ensure that the server runs during the block. Stop it afterwards unless it already
-        ran."""
+        """Run the server during the `with` block. If it was running before, leave it running."""
         was_running = self.has_process
         self.start()
         try:

@@ -57,7 +57,7 @@ class Printout:
 
 
 def with_integers(value: Any, key: str = "") -> Any:
-    """Convert a JSON document's amounts to integers. JSON has them as text, for JavaScript."""
+    """Convert amounts to integers. The JSON has strings, as JavaScript would round big numbers."""
     if isinstance(value, dict):
         return {name: with_integers(item, name) for name, item in value.items()}
     if isinstance(value, list):

@@ -74,8 +74,8 @@ class WebSettings(DirectorySettings, FinalitySettings):
     set."""
 
     admissions_url: str | None = Field(None, pattern=r"^https?://\S+$")
-    """URL of `rackstream admissions`, to which this server forwards applications. That service's
-    ORIGINS must include these pages. Default: visitors cannot apply here."""
+    """URL of the service `rackstream admissions`. This server forwards applications there. That
+    service's ORIGINS setting must include this site. Default: visitors cannot apply here."""
 
     paymaster_url: str | None = Field(None, pattern=r"^https?://\S+$", repr=False)
     """URL of a paymaster (ERC-7677) that pays admitted wallets' network fees. The URL stays secret.
