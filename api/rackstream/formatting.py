@@ -9,11 +9,11 @@ from fractions import Fraction
 from itertools import accumulate, pairwise
 
 LAST_DATE = int(datetime.max.replace(tzinfo=UTC, microsecond=0).timestamp())
-"""The last Unix second that `datetime` supports; timestamps on chain can be later."""
+"""The latest Unix time that `datetime` supports. Timestamps on chain can be later."""
 
 
 def parse_utc(text: str) -> int:
-    """The Unix second of a UTC date or date and time, such as 2027-03-31 or 2027-03-31T12:00.
+    """Convert a UTC date or time, such as 2027-03-31 or 2027-03-31T12:00, to Unix time.
 
     Raises ValueError for anything else, including other time zones and times before 1970.
     """
@@ -53,9 +53,9 @@ def cents(usd6: int) -> str:
 
 
 def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
-    """Round amounts to whole cents so that they add up to their total, rounded down.
+    """Round amounts to whole cents, so that their sum equals the exact total rounded down.
 
-    The running sums are rounded, so each result is less than a cent from its exact amount.
+    Each result differs from its exact amount by less than a cent.
     """
     cent = UNIT // 100
     sums = [total // cent * cent for total in accumulate(amounts_usd6, initial=0)]

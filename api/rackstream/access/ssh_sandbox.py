@@ -2,12 +2,12 @@
 
     python -m rackstream.access.ssh_sandbox FOLDER open|close
 
-The lessee logs in as `lessee`, on 127.0.0.1 at the port of the lease's host (`name:port`), and sees
-`/usr`, a home folder, the leased GPUs and the lease's own processes. The sandbox has no network: a
-supervisor outside passes connections to a Unix socket that the sandbox has inherited.
+The lessee logs in as `lessee`, and sees only `/usr`, a home folder, the leased GPUs and the lease's
+own processes. The sandbox has no network. A supervisor process outside it listens on 127.0.0.1, at
+the port in the lease's host (`name:port`), and forwards connections through a Unix socket.
 
 `open` starts the sandbox, or restarts it if its key, GPUs or port have changed. `close` kills its
-processes and deletes its files. Root's sandboxes run as `nobody`.
+processes and deletes its files. If root runs this hook, the sandbox runs as the user `nobody`.
 """
 
 from __future__ import annotations

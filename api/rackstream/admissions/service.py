@@ -1,7 +1,7 @@
 """Runs the admission service, and sends approved applications to the chain.
 
-An approval is stored before it is confirmed, and a transaction before it is sent. An application
-stays approved until its transaction is final. So a process that is killed loses nothing.
+A killed process loses nothing. The service stores each approval before it acknowledges it, and each
+transaction before it sends it. An application stays approved until its transaction is final.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from rackstream.store.transactions import TransactionState
 _log = structlog.get_logger(__name__)
 
 _TEMPORARY: Final = ("IdentityRegistry_IssuedInFuture", "IdentityRegistry_NotAProvider")
-"""Contract errors that may clear up later. The approval is retried instead of failing."""
+"""Contract errors that may be temporary. After one of these, the service tries again later."""
 
 
 class Metrics(SendingMetrics):
@@ -150,16 +150,15 @@ class Admissions:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def send_approved(self) -> None:
-        """Send the approved applications to the chain, oldest first. Stop at a pending
-        transaction."""
+        """Send approved applications, oldest first. Stop at the first that is not mined yet."""
         await self._sender.record_outcomes()
         for application in await self.store.find(state="approved"):
             if await self._advance(application):
                 return
 
     async def _advance(self, application: Application) -> bool:
-        """Send an application's transaction, or record its result. Returns True while it is
-        pending."""
+        """Send an application's transaction, or record its result. Returns True while the
+        transaction waits to be mined."""
         purpose, refusal = f"{application.kind}/{application.code}", None
         step = await self._step(application)
         is_loan_wallet = application.kind == "loan-wallet"

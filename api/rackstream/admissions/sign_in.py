@@ -1,7 +1,7 @@
 """Proves that an applicant controls a wallet, by Sign-In with Ethereum (ERC-4361).
 
-The service creates each message and stores it until its first use. The service therefore never
-parses an untrusted message, and a signature is valid for only one request.
+The service itself writes the message to sign, so it never parses an untrusted message. It stores
+the message and deletes it on first use, so a signature is valid for only one request.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
 """The gas limit for untrusted wallet code: enough to deploy the wallet and check a passkey."""
 _FIRST_ACCOUNT: Final = 2**16
-"""Lower addresses are reserved for precompiled contracts, so they are refused. One such contract
-echoes its input, which can look like the result "signature is valid"."""
+"""Lower addresses are refused as wallets, because they are reserved for precompiled contracts. One
+precompile echoes its input, and the echo can look like the answer "signature is valid"."""
 
 _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",
@@ -39,7 +39,7 @@ _STATEMENTS: Final[dict[Kind, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """An applicant's request: admission, a loan wallet for `cluster_id`, or test dollars."""
+    """What an applicant asks for: admission, a loan wallet for `cluster_id`, or test dollars."""
 
     kind: Kind
     wallet: Address
@@ -89,7 +89,7 @@ class SignIn:
 
     async def _is_by_contract(self, wallet: Address, text: str, signature: bytes) -> bool:
         """Verify a smart wallet's signature (ERC-1271), even before its deployment (ERC-6492). The
-        siwe library's check is not used, because it blocks and has no gas limit."""
+        siwe library has such a check, but it blocks the event loop and has no gas limit."""
         if int(wallet, 16) < _FIRST_ACCOUNT:
             return False
         values = wallet, defunct_hash_message(text=text), signature

@@ -1,8 +1,8 @@
 """Collects samples from the source and writes them to the outbox as signed batches.
 
-A batch is created when it is full, when its samples have waited long enough, or when an epoch ends,
-because reporters then wait for it. A batch's `throughMs` declares that no more samples up to that
-time will follow. An epoch without samples therefore ends with an empty batch.
+A batch is written when it is full, when its samples have waited long enough, or when an epoch ends.
+Its `throughMs` declares that no more samples up to that time will follow. Reporters wait for this
+declaration at the end of each epoch, so even an epoch without samples gets an empty batch.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from rackstream.types import ClusterId
 _log = structlog.get_logger(__name__)
 
 MAX_PENDING_SAMPLES = 100_000
-"""The maximum number of samples kept in memory while the disk cannot be written. Above this,
-sampling pauses, which counts as downtime."""
+"""The most samples that are kept in memory while the disk cannot be written. At this limit sampling
+pauses, and the pause counts as downtime."""
 
 _FIRST_PAUSE_SECONDS = 0.25
 _LONGEST_PAUSE_SECONDS = 5.0
@@ -48,12 +48,13 @@ class Sampler:
         domain: The EIP-712 domain of the signatures, from `agent_domain`.
         on_stored: Called after each stored batch.
         max_batch_samples: Maximum number of samples in a batch.
-        flush_ms: Maximum time that samples wait for their batch, by the machine's clock.
+        flush_ms: Maximum real time that a sample waits before it is stored in a batch.
         poll_ms: Pause between two iterations.
         retention_ms: Maximum time that a batch is kept in the outbox.
-        exit_after_seconds: `run` ends after this time without a reading of any GPU.
+        exit_after_seconds: `run` raises an error if no GPU could be read for this long.
         exits_after_reading: Whether `exit_after_seconds` still applies once a GPU has been read.
-            False for metrics exporters: a new process would count a frozen exporter's GPUs as up.
+            It is false if the source is a metrics exporter. A restarted agent would forget that
+            the exporter's values are frozen, and would count its GPUs as available.
     """
 
     source: Source
@@ -84,9 +85,9 @@ class Sampler:
         self._expired_at_ms = 0
         self._release_seconds = 0.0
         self.failure: str | None = "no GPU has been read yet"
-        """The reason why no samples are collected or stored now, or None."""
+        """Why the sampler currently cannot collect or store samples; None if it works."""
         self.missing: tuple[str, ...] = ()
-        """Messages about GPUs without samples: they cannot be read, or are not registered."""
+        """Messages about GPUs that have no samples because they are unreadable or unregistered."""
 
     async def run(self) -> None:
         """Sample until cancelled. Temporary errors are logged and retried.
@@ -133,7 +134,7 @@ class Sampler:
         self._release_seconds = seconds
 
     async def step(self) -> bool:
-        """Collect new samples and store a batch if it is due. Returns whether the source has more.
+        """Collect samples, and store a batch if one is due. Returns True if more samples are ready.
 
         Raises:
             SourceUnavailable: No GPU can be read. Samples collected earlier are still stored.

@@ -1,7 +1,7 @@
-"""`rackstream audit`: recomputes what the chain, reporters and gateways say, and compares.
+"""`rackstream audit`: recomputes the figures of the chain, reporters and gateways, to check them.
 
-Exit status: 0 everything that could be checked agrees, 1 something does not, 2 the audit could not
-run.
+The exit status is 0 if every check that could run passed, and 1 if a check found a mismatch. It is
+2 if the audit could not run.
 """
 
 from __future__ import annotations

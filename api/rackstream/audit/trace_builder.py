@@ -14,7 +14,7 @@ from rackstream.types import Digest
 
 @dataclass(slots=True)
 class TraceBuilder:
-    """A payment's trace in progress: the events that moved the money, and where it is at `to`."""
+    """Collects the steps of a payment's trace, and the places of its money at block `to`."""
 
     proven: ProvenReceipt
     to: Block

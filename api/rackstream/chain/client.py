@@ -1,9 +1,8 @@
 """An asynchronous chain client. The module `providers` selects the node and handles retries.
 
-- A receipt is returned only once its block exists, and later reads see that block or a newer one.
-  The Base chain returns receipts before their block is sealed, and load-balanced nodes can lag.
-- Events are requested in ranges that the node accepts, from nodes that have the events
-  (`log_reader`).
+- The Base chain serves receipts before their block is sealed, and load-balanced nodes can lag. So
+  the client returns a receipt only once its block exists, and never reads older state afterwards.
+- `log_reader` requests events in block ranges that the node accepts, from a node that has them.
 """
 
 from __future__ import annotations
@@ -40,11 +39,11 @@ from rackstream.types import Address
 DEFAULT_TIMEOUT_SECONDS = 10.0
 
 PINNED_SECONDS: Final = 120.0
-"""For this long after a receipt, reads name a block number instead of `latest`, so that a lagging
-node cannot answer with old state. This costs a second request."""
+"""For this long after a receipt, reads ask for a block by number instead of for `latest`. A lagging
+node then cannot answer with old state. Each such read needs an extra request."""
 
 _HEAD_SAMPLES: Final = 5
-"""The number of head queries that a command makes, to reach a load balancer's most current node."""
+"""How often `catch_up` asks for the newest block. Behind a load balancer, some nodes may lag."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
@@ -61,10 +60,10 @@ _GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 class ChainClient(Providers):
     """Reads from and sends to one chain over JSON-RPC, preferring the nodes at `urls` in order.
 
-    `origin` is a contract whose creation event shows whether a node still has old events.
+    A node that lacks the creation event of the contract `origin` is known to have lost old events.
 
-    Services set `is_following`, so that reads wait for an up-to-date head. A service must re-read
-    the last `lag_blocks` blocks, because a lagging node may omit their events.
+    Long-running services set `is_following`, so that reads of `latest` wait for an up-to-date node.
+    They must also re-read the last `lag_blocks` blocks, whose events a lagging node may omit.
     """
 
     def __init__(
@@ -144,7 +143,7 @@ class ChainClient(Providers):
         return None
 
     async def continues(self, earlier: Block, block: Block) -> bool:
-        """Whether `block` is `earlier`, or follows it on the same chain."""
+        """Whether `block` is the block `earlier` or one of its descendants."""
         if block.number <= earlier.number + 1:
             return earlier.hash in (block.hash, block.parent_hash)
         return await self._block(earlier.number) == earlier
@@ -165,7 +164,7 @@ class ChainClient(Providers):
         return nonce
 
     async def settled_nonce(self, address: Address) -> int:
-        """Return an account's next nonce as of a block that even lagging nodes have."""
+        """Return an account's next nonce, read at an older block that even lagging nodes have."""
         if not (lag := await self.lag_blocks()):
             return await self.nonce_of(address)
         return await self.nonce_of(address, max((await self.block()).number - lag, 0))
@@ -179,9 +178,9 @@ class ChainClient(Providers):
         block: int | str = "latest",
         gas: int | None = None,
     ) -> bytes:
-        """The result of a call. Raises ContractReverted with the contract's error.
+        """Call a contract without a transaction. Raises ContractReverted with the contract's error.
 
-        `gas` is for contracts of strangers: it limits their work and the length of the result.
+        Set `gas` for an untrusted contract, to limit its work and the length of its result.
         """
         return await self._read_state(
             block, "eth_call", _call_fields(to, data, sender, gas), hex_bytes
@@ -202,7 +201,7 @@ class ChainClient(Providers):
         return await self._read("eth_estimateGas", [transaction], integer)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Hint that these events will be read at every block. `BatchingClient` uses it."""
+        """Announce that these events will be read at every block. Only `BatchingClient` reacts."""
 
     async def logs(
         self,
@@ -247,11 +246,11 @@ class ChainClient(Providers):
     async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Read the events at one end of a block range. Returns them and the number of blocks
-        covered.
+        """Read the events of a range's first blocks, or of its last blocks if `is_newest_first`.
+        Returns the events and the number of blocks that were read.
 
         A lagging node may silently omit the newest blocks of a range. So after `catch_up`, each
-        recent block is requested by its hash, which a node rejects if it lacks the block.
+        recent block is requested by its hash. A node that lacks the block then returns an error.
         """
         if self._pinned_until == math.inf:
             old, number = self.newest - MAX_LAG.min_blocks, last if is_newest_first else first
@@ -291,10 +290,10 @@ class ChainClient(Providers):
     # -- writing ----------------------------------------------------------------------------------
 
     async def send_raw(self, raw: bytes) -> bytes:
-        """Send a signed transaction; returns its hash. Sending it again is harmless.
+        """Send a signed transaction, and return its hash. Sending it again is harmless.
 
-        Raises NodeRefused with the node's message if the node rejects it (used nonce, insufficient
-        balance for gas) and it is not pending either. It may have been mined before: see `receipt`.
+        Raises NodeRefused if the node rejects the transaction and does not have it pending. This
+        also happens if the transaction was already mined, so check `receipt` after that error.
         """
         try:
             return await self._read("eth_sendRawTransaction", [to_hex(raw)], hex_bytes)
@@ -315,11 +314,11 @@ class ChainClient(Providers):
     async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
         """Fetch a transaction's receipt; None while it is not mined or only preconfirmed.
 
-        Waits up to 15 seconds for the receipt's block, then raises BlockMissing. Later reads of
-        this client see that block or a newer one.
+        If the node has the receipt but not its block, wait up to 15 seconds for the block, then
+        raise BlockMissing. Later reads of this client see that block or a newer one.
 
-        Set `is_expected` if the transaction is probably mined. A missing receipt is then also
-        retried for 15 seconds, because the node may lag.
+        Set `is_expected` if the transaction is probably mined. The method then waits up to 15
+        seconds for a missing receipt too, because the node may lag.
         """
 
         async def ask(node: Node) -> Receipt | None:
@@ -343,10 +342,11 @@ class ChainClient(Providers):
         return receipt
 
     async def receipt_of(self, log: Log) -> Receipt:
-        """The receipt of the transaction that emitted an event.
+        """Fetch the receipt of the transaction that emitted an event.
 
-        Raises ChainUnavailable if the node does not have the transaction or has it in another
-        block: a reorganisation removed the event's block, or the node lags or lacks history.
+        Raises ChainUnavailable if the node does not have the transaction in the event's block. The
+        cause can be a reorganisation, a lagging node, or a node that does not keep old
+        transactions.
         """
         receipt = await self.receipt(log.tx_hash, is_expected=True)
         if receipt is None:
@@ -397,8 +397,8 @@ class ChainClient(Providers):
     # -- nodes that lag ---------------------------------------------------------------------------
 
     def _is_pinned(self, block: int | str) -> bool:
-        """Whether to replace a block's name by the head's number. A lagging node rejects a number
-        that it lacks, but would answer a name such as `latest` with old state."""
+        """Whether a read must ask for the newest block by number instead of by name. A lagging node
+        rejects a number that it lacks, but would answer `latest` with old state."""
         if not self.is_public or block not in ("latest", "pending"):
             return False
         return time.monotonic() < self._pinned_until or (self._is_following and block == "latest")
@@ -412,8 +412,8 @@ class ChainClient(Providers):
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
-    """Return how many confirmations make a transaction final: `confirmations` if set, otherwise the
-    number of blocks in CONFIRMED."""
+    """Return how many confirmations make a transaction final. If `confirmations` is None, the
+    default wait CONFIRMED is converted to blocks of this chain."""
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
 
 

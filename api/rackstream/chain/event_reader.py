@@ -10,7 +10,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 
 YIELD_INTERVAL: Final = 200
-"""The number of events, about 10 ms of decoding, after which other tasks can run."""
+"""The reader lets other tasks run after this many events, or about 10 ms of decoding."""
 
 LogPosition = tuple[int, int]
 """A block number and the log's index in that block."""
@@ -26,10 +26,8 @@ class EventReader:
     async def _events(
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None
     ) -> list[DecodedEvent]:
-        """A contract's events from block `start` to `to`, inclusive, oldest first.
-
-        `indexed` filters by the first indexed fields; None matches any value.
-        """
+        """List a contract's events from block `start` to `to`, inclusive, oldest first. `indexed`
+        has the required values of the leading indexed fields; None matches any value."""
         return [
             event async for event in self._events_oldest_first(contract, names, start, to, *indexed)
         ]
@@ -37,13 +35,13 @@ class EventReader:
     def _events_oldest_first(
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None
     ) -> AsyncIterator[DecodedEvent]:
-        """Iterate over events, oldest first, reading only as far as the caller goes."""
+        """Iterate over events, oldest first. They are fetched only when the caller needs them."""
         return self._read(contract, names, start, to, indexed, False)
 
     def _events_newest_first(
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None
     ) -> AsyncIterator[DecodedEvent]:
-        """Iterate over events, newest first, reading only as far as the caller goes."""
+        """Iterate over events, newest first. They are fetched only when the caller needs them."""
         return self._read(contract, names, start, to, indexed, True)
 
     async def _read(

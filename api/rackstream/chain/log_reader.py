@@ -1,12 +1,12 @@
 """Reads events from one node, in block ranges that the node accepts.
 
-Providers limit a request's blocks (5 to 50,000), results or duration, each with its own errors. So
-the reader treats all refusals alike, except rate limits: it retries once, then halves the range
-until the node accepts it. `LogWindow` remembers the range that worked.
+Providers limit the blocks (5 to 50,000), the results or the duration of a request. Their error
+messages differ, so the reader treats every refusal but a rate limit the same way. It retries once,
+then halves the range until the node accepts it. `LogWindow` remembers the range that worked.
 
-Some nodes delete old events and then report that there were none. Before it reads old blocks, the
-reader therefore asks for a known event: the creation event of a deployed contract. It repeats this
-check because nodes keep deleting.
+Some nodes delete old events and then report that there were none. Before reading old blocks, the
+reader therefore asks for an event that must exist: a deployed contract's creation event. The check
+is repeated from time to time, because a node may delete the event later.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from rackstream.errors import BlockMissing, ChainTimeout, EventsUnavailable, Nod
 from rackstream.types import Address
 
 WINDOW_BLOCKS: Final = 10_000
-"""The maximum number of blocks per request. Providers without a limit answer this many quickly."""
+"""The most blocks in one request. Providers that set no limit still answer quickly at this size."""
 
 MAX_ADDRESSES: Final = 500
-"""Contracts per request for events. Nodes accept about a thousand."""
+"""The most contract addresses in one request for events. Nodes accept about a thousand."""
 
 RECENT_BLOCKS: Final = 1_000
 """The newest blocks, whose events every node has."""
@@ -37,13 +37,13 @@ _RETRY_SECONDS: Final = 15.0
 """The delay before checking again whether a node that lacked old events now has them."""
 
 _HISTORY_SECONDS: Final = 60.0
-"""The time for which a node that had old events is assumed to keep them."""
+"""After a node has shown that it has old events, it is not checked again for this long."""
 
 _REPEAT_SECONDS: Final = 0.2
 """The delay before retrying a refused range once, since the refusal may be temporary."""
 
 _MIN_SLOW_BLOCKS: Final = 100
-"""Timeouts do not reduce the range below this, because the node may just be down."""
+"""Timeouts never shrink a request below this many blocks, because the node may just be down."""
 
 _FIRST_PATIENCE: Final = 8
 _MAX_PATIENCE: Final = 1_024
@@ -52,9 +52,9 @@ _MAX_PATIENCE: Final = 1_024
 class LogWindow:
     """Learns how many blocks a node accepts in one `eth_getLogs` request.
 
-    After a refusal, the window shrinks to the range that worked. It doubles after a streak of
-    successes, because the refused range may only have had too many events. Each refusal doubles the
-    required streak. A success with a doubled window resets that requirement.
+    After a refusal, the window shrinks to the size that worked. The refused range may just have had
+    unusually many events, so the window doubles again after a streak of successes. Each refusal
+    doubles the length of the streak needed. That length is reset once a doubled window works.
     """
 
     def __init__(self) -> None:
@@ -116,8 +116,8 @@ class LogFilter:
 class LogReader:
     """Reads events from one node, in block ranges that the node accepts.
 
-    The creation event of the contract `origin` tests whether the node still has old events. Without
-    `origin`, empty responses are trusted.
+    To test whether the node still has old events, the reader asks for the creation event of the
+    contract `origin`. If `origin` is None, the reader trusts every empty response.
     """
 
     def __init__(self, node: Node, origin: ContractRecord | None) -> None:
@@ -131,11 +131,10 @@ class LogReader:
     async def read(
         self, wanted: LogFilter, first: int, last: int, *, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Read as many blocks as the node accepts, from the range's start or, if `is_newest_first`,
-        its end. Returns the events, oldest first, and the number of blocks covered.
-
-        Raises EventsUnavailable, BlockMissing, or the errors of `Node.request` except NodeRefused.
-        """
+        """Read as many blocks as the node accepts at once, from `first` onwards or, if
+        `is_newest_first`, from `last` backwards. Returns the events, oldest first, and the number
+        of blocks read. Raises EventsUnavailable, BlockMissing, or the errors of `Node.request`
+        except NodeRefused."""
         if self._is_old(first):
             await self.require_history()
         blocks = min(self.window.blocks, last - first + 1)

@@ -1,4 +1,4 @@
-"""One Ethereum node over JSON-RPC: time limits, safe retries, typed errors.
+"""Sends JSON-RPC requests to one Ethereum node, with time limits, safe retries and typed errors.
 
 A request that did not reach the node is repeated after a short pause, up to `attempts` times in
 total. A request that the node may have processed is never repeated. After a failed connection, the
@@ -89,11 +89,11 @@ Result = TypeVar("Result")
 
 
 class Node:
-    """A JSON-RPC connection to one node, which checks that the node serves the expected chain.
+    """A JSON-RPC connection to one node. It checks that the node serves the expected chain.
 
-    `failure` is the reason not to use the node, or None. `ChainClient` sets it after a failed
-    request and after comparing nodes. `newest` is the last result of `newest_block`. `requests`
-    counts the requests that were sent, by method.
+    `failure` says why the node should not be used, and is None for a healthy node. `ChainClient`
+    sets it when a request fails, or when it compares its nodes. `newest` is the last result of
+    `newest_block`. `requests` counts the requests that were sent, by method.
     """
 
     def __init__(self, url: str, *, chain_id: int, timeout_seconds: float, attempts: int) -> None:
@@ -112,7 +112,7 @@ class Node:
 
     @property
     def host(self) -> str:
-        """The URL's host, without the path, which is often an access key."""
+        """The URL's host. The path is left out, because it often contains an access key."""
         return host_of(self.url)
 
     async def newest_block(self) -> int:
@@ -137,10 +137,10 @@ class Node:
     async def request(
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
     ) -> Result:
-        """Send one JSON-RPC request; returns its result, decoded by `read`.
+        """Send one JSON-RPC request, and return its result as decoded by `read`.
 
-        Raises the errors of `newest_block`, or ContractReverted. If `read` cannot decode the
-        result, it raises ChainUnavailable.
+        Raises ContractReverted or the errors of `newest_block`. A result that `read` cannot decode
+        is reported as ChainUnavailable.
         """
         if not self._is_chain_checked:
             actual = self._understood("eth_chainId", await self._send("eth_chainId", []), integer)

@@ -15,8 +15,8 @@ from rackstream.types import Address
 async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -> None:
     """Raise ContractReverted if `sender` could not send these steps in the next block.
 
-    A node without `eth_simulateV1` can only check the first step. Steps from the first creation of
-    a contract on are not checked.
+    Checking stops before the first step that deploys a contract. If the node lacks
+    `eth_simulateV1`, only the first step is checked.
     """
     calls: list[tuple[Address, bytes]] = []
     for step in steps:

@@ -1,1 +1,1 @@
-"""The command `rackstream`: its nouns, the old spellings and the console."""
+"""The command `rackstream`: its command groups, the older command names, and the console."""

@@ -46,9 +46,9 @@ class _ConsoleCommand(NetworkCommand):
     "--account", metavar="ALIAS", help="Default: the profile's, or TEST::0 on a local chain."
 )
 def cli(code: str | None, account: str | None) -> None:
-    """Open a Python console with verbs for clusters, income and shares. `help()` lists them.
+    """Open a Python console with functions for clusters, income and shares. `help()` lists them.
 
-    Without --network it uses the node and the deployment record of the profile in use.
+    Without --network, the console uses the node and deployment record of the current profile.
     """
     from ape_console._cli import console
 

@@ -40,7 +40,7 @@ OWN_PLATFORM: Final = "own"
 
 
 class ServiceKind(NamedTuple):
-    """A service's module, as in `rackstream MODULE`, and its settings class."""
+    """The command that runs a service (`rackstream MODULE`), and the class of its settings."""
 
     module: str
     settings: type[ServiceEnvironment]
@@ -87,10 +87,11 @@ class Sale:
 class Config:
     """A parsed `rackstream.toml`.
 
-    `platform` is the URL or folder of the deployment record, or None if the user runs the platform.
-    `services` maps each service to its settings. `weekly_cap_wei` limits gas refills; None disables
-    them. `own_cluster` is the cluster that the account issues, and `listed` has the GPUs that the
-    account operates. Both are None if the user only founds a platform or runs a reporter.
+    Attributes:
+        platform: The URL or folder of the deployment record; None if the user runs the platform.
+        own_cluster, listed: The cluster that the user issues, and the GPUs that the user operates.
+            Both are None if the user only founds a platform or runs a reporter.
+        weekly_cap_wei: The weekly limit on refilling the services' gas; None turns refills off.
     """
 
     path: Path
@@ -121,7 +122,7 @@ class Config:
 
     @property
     def platform_file(self) -> str | None:
-        """The URL of the joined platform's published file; None if `platform` is no such URL."""
+        """The URL of the `platform.json` of the platform that the user joined; otherwise None."""
         url = self.platform or ""
         return url if "://" in url and url.endswith(PATH) else None
 

@@ -44,8 +44,8 @@ def require_test_network(chain_id: int) -> None:
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
-    """Deploy the platform's missing contracts. A single confirmation covers the deployment, the
-    later steps of `apply`, and the `prices`."""
+    """Deploy the platform's missing contracts. The user confirms only once, so the prompt also
+    lists the later steps of `apply` and the models' `prices`."""
     platform = run.platform
     if config.stablecoin is None or config.listed is not None:
         require_test_network(platform.chain_id)
@@ -81,8 +81,8 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
 
 
 async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
-    """Assign the platform's roles. With real money, raise DeploymentError if a role would go to a
-    key on this machine, or all roles to a single key."""
+    """Choose the account for each platform role. With a real stablecoin, raise DeploymentError if
+    any role would go to a key on this machine, or if one key would get all roles."""
     named = {role: config.roles.get(role, run.address) for role in rollout.ROLES}
     providers = [] if config.stablecoin else [run.address]
     if "admissions" in config.services:

@@ -38,8 +38,8 @@ from rackstream.service.web.openapi import read_body
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
 
 _EVENTS_A_WRITE: Final = 32
-"""Without a configured speed, events are written in groups of this size, which is cheaper. The
-first event is sent alone."""
+"""Without a speed limit, a stream is written this many events at a time, which saves CPU. Only the
+first event is written alone."""
 
 Endpoint = Callable[[Request], Awaitable[Response]]
 

@@ -1,16 +1,18 @@
 """`rackstream oracle`: one reporter, configured by RACKSTREAM_ORACLE_…
 
 1. Read the settings, open the keys, look up the contracts, bind the port.
-2. Start PostgreSQL from its wheel, unless a database URL is configured.
+2. Start the bundled PostgreSQL server, unless a database URL is configured.
 3. Serve HTTP. The reporter connects to the database and the node in the background.
 4. On SIGTERM or SIGINT, finish the open requests and stop.
 
 Exit status: 0 stopped by a signal, 1 failed while running, 2 invalid settings.
 
-`rackstream oracle check` lists the problems that prevent a start (see `preflight`); it exits with 0
-if there are none, else with 1. `rackstream oracle possession --operator ADDRESS` prints the
-signature that proves to the ReporterRegistry that the reporter's key belongs to this operator.
-The subcommands `worker` and `relay` run `oracle/worker.py` and `oracle/relay.py`.
+The subcommands are:
+
+- `check` lists the problems that prevent a start, and exits with 1 if there are any (`preflight`).
+- `possession --operator ADDRESS` prints a signature by the reporter's key. The ReporterRegistry
+  requires it as proof that the key belongs to this operator.
+- `worker` and `relay` run `oracle/worker.py` and `oracle/relay.py`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """`rackstream oracle check`: finds the problems that would prevent a reporter from working.
 
-It only reads; it writes to neither chain nor database. The chain is checked first, because most
-other checks need it.
+It changes nothing on chain or in the database. The chain is checked first, because most other
+checks need it.
 """
 
 from __future__ import annotations
@@ -212,7 +212,7 @@ async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Fin
 
 
 async def _agents(setup: Setup, client: ChainClient, database: Database) -> AsyncIterator[Finding]:
-    """Find agents of measured clusters that send no samples, including those that never did."""
+    """Find the agents that are sending no samples, including agents that never sent any."""
     platform = Platform(client, setup.deployment)
     oracle, registry = platform.oracle, platform.registry
     now = await chain.now(setup.settings, client)

@@ -12,12 +12,11 @@ class ArchiveSettings(ServiceEnvironment):
     """Settings of a service that uses an archive."""
 
     archive: str | None = Field(None, min_length=1)
-    """The archive of final hours' samples, as Parquet files: a folder, or
-    `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`. Needs `rackstream[archive]`.
-    """
+    """Where to archive the samples of final hours as Parquet files: a folder, or
+    `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`. Needs `rackstream[archive]`."""
 
     archive_access_key: SecretStr | None = None
-    """The access key of that bucket. Default: requests are anonymous."""
+    """The access key of the archive's S3 bucket. Default: requests are anonymous."""
 
     archive_secret_key: SecretStr | None = None
     """The secret key of that bucket."""

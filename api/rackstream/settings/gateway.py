@@ -33,19 +33,17 @@ class GatewaySettings(BookkeepingSettings):
 
     fleet: Path
     """File with prices and model servers, written by `rackstream model quote`. Changes apply
-    without a restart.
-    """
+    without a restart."""
 
     data_dir: Path = Path("var/gateway")
-    """Data folder of the PostgreSQL server that the gateway starts, for this gateway alone."""
+    """Data folder of the PostgreSQL server that the gateway starts. Do not share it."""
 
     port: int = Field(8_000, ge=0, le=65_535)
     """Port to listen on; 0 takes a free one and logs it."""
 
     peer_url: str | None = Field(None, pattern=r"^https?://[^/@?#\s]+$")
-    """URL at which the gateway's other processes reach this one, such as http://10.0.0.5:8000. Set
-    it to run several processes with one key and one DATABASE_URL.
-    """
+    """Set this to run one gateway as several processes, with the same key and DATABASE_URL. It is
+    the URL at which the other processes reach this one, such as http://10.0.0.5:8000."""
 
     collect_s: float = Field(30.0, gt=0, le=86_400)
     """Minimum seconds between two collections of vouchers."""
@@ -55,32 +53,30 @@ class GatewaySettings(BookkeepingSettings):
     ignores gas. Default: 5,000 on Ethereum, Optimism, Base and Arbitrum, else 0."""
 
     collect_least_usd6: int = Field(1, ge=1, le=10**12)
-    """Minimum amount of a collection, in 10⁻⁶ dollars. Unless this is set, the minimum is 20 times
-    the collection's gas cost."""
+    """Smallest amount that the gateway collects on chain, in 10⁻⁶ dollars. If this is not set, the
+    gateway waits until the amount is 20 times the gas cost of collecting it."""
 
     collect_within_s: int = Field(86_400, ge=1, le=30 * 86_400)
-    """Seconds after which small charges are collected anyway, if they are worth their gas. They are
-    collected earlier if their session key or lock is about to expire."""
+    """Seconds after which charges below the minimum are collected anyway, if they cover their gas.
+    They are collected earlier if their session key or lock is about to expire."""
 
     x402_least_usd6: int | None = Field(None, ge=0, le=10**12)
-    """Minimum price of a request that can be paid by x402, in 10⁻⁶ dollars. Default: what the gas
-    of its transactions costs.
-    """
+    """Minimum price of a request that can be paid by x402, in 10⁻⁶ dollars. Default: the gas cost
+    of settling such a payment."""
 
     credit_usd6: int = Field(10_000_000, ge=1, le=10**15)
-    """Most that a payer may owe beyond their locked funds, in 10⁻⁶ dollars. This amount is at risk,
-    because another gateway could collect the payer's balance first. Reaching half of it triggers a
-    collection."""
+    """The most that one payer may owe beyond their locked funds, in 10⁻⁶ dollars. The gateway could
+    lose this amount, because another gateway could collect the payer's balance first. The gateway
+    collects as soon as a payer owes half of it."""
 
     lock_above_usd6: int = Field(0, ge=0, le=10**15)
-    """If a session key owes more than this, in 10⁻⁶ dollars, the gateway asks to lock part of the
-    payer's balance, and pays the gas. It must be less than CREDIT_USD6. 0 turns this off.
-    """
+    """The most that a session key may owe without locked funds, in 10⁻⁶ dollars. Above this, the
+    gateway asks the customer to lock part of their balance, and pays the lock's gas. Must be less
+    than CREDIT_USD6. 0 turns locks off."""
 
     default_max_tokens: int = Field(1_024, ge=1, le=131_072)
-    """The token limit of an answer whose request sets none. If you do not set this, such an answer
-    can exceed the default, as far as the model's context and the payment allow.
-    """
+    """Token limit for the answer if the request sets no limit. The default is not enforced: unless
+    you set this, an answer can be as long as the model's context and the payment allow."""
 
     @property
     def fixed_max_tokens(self) -> int | None:
@@ -89,25 +85,23 @@ class GatewaySettings(BookkeepingSettings):
         return self.default_max_tokens if is_set else None
 
     payees: Annotated[tuple[Address, ...], NoDecode] = Field(default=(), max_length=1_000)
-    """Accounts, separated by commas, whose x402 payments this gateway settles at its own expense,
-    in addition to those of its clusters.
-    """
+    """Extra recipients of x402 payments, separated by commas. The gateway settles payments to these
+    accounts and pays the gas, as it does for its own clusters."""
 
     least_facilitated_usd6: int = Field(10_000, ge=1, le=10**12)
     """Minimum amount of an x402 payment to one of the PAYEES, in 10⁻⁶ dollars."""
 
     refund_day_usd6: int = Field(10_000_000, ge=0, le=10**15)
-    """Most that the gateway refunds per day from its own balance, in 10⁻⁶ dollars. It owes refunds
-    for the unused part of x402 payments that somebody else settled. Refunds above the limit wait
-    for a later day, or for a higher limit."""
+    """The most that the gateway refunds per day from its own balance, in 10⁻⁶ dollars. If somebody
+    else settles an x402 payment, the gateway owes the payer the unused part. Refunds above the
+    limit wait for a later day, or for a higher limit."""
 
     connect_s: float = Field(3.0, gt=0, le=60)
     """Timeout for connecting to a model server, in seconds."""
 
     first_byte_s: float = Field(120.0, gt=0, le=3_600)
-    """Timeout for the first byte of a model server's answer, in seconds. It does not run while the
-    server sends output for other requests.
-    """
+    """Timeout for the first byte of a model server's answer, in seconds. The timeout does not apply
+    while the server is sending output for other requests."""
 
     idle_s: float = Field(60.0, gt=0, le=3_600)
     """Timeout between two parts of a model server's answer, in seconds."""
@@ -122,9 +116,8 @@ class GatewaySettings(BookkeepingSettings):
     """Timeout for customers to send a request or read an answer, in seconds."""
 
     unpaid_per_second: int = Field(50, ge=0, le=1_000_000)
-    """Rate limit for unpaid requests, per second and client IP; bursts can have ten times as many.
-    0: no limit.
-    """
+    """Maximum unpaid requests per second from one IP address. A burst can have ten times as many.
+    0: no limit."""
 
     cors_origins: Origins = Field(default=(), max_length=100)
     """Web pages that can use this gateway from a browser (CORS): origins such as

@@ -50,7 +50,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """
 
     transmitter_keystore: Path | None = None
-    """Encrypted keystore file of that account, instead of its private key."""
+    """Encrypted keystore file of the account that sends transactions, instead of
+    TRANSMITTER_KEY."""
 
     transmitter_keystore_password_file: Path | None = None
     """A file with that keystore's password."""
@@ -74,7 +75,7 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """
 
     data_dir: Path = Path("var/oracle")
-    """Data folder of the PostgreSQL server that the reporter starts, for this reporter alone."""
+    """Data folder of the PostgreSQL server that the reporter starts. Do not share it."""
 
     port: int = Field(8_080, ge=0, le=65_535)
     """Port to listen on; 0 takes a free one and logs it."""
@@ -83,25 +84,25 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """The other reporters, `0xAddress=http://host:port` separated by commas."""
 
     public_url: str | None = None
-    """The https URL at which others reach this reporter. The reporter publishes it at PLATFORM_URL
-    once it belongs to the reporter set."""
+    """The https URL at which others reach this reporter. Once the reporter is registered on chain,
+    it announces this URL to the platform at PLATFORM_URL."""
 
     peer_timeout_s: float = Field(10.0, gt=0, le=300)
     """Timeout for requests to a peer, in seconds."""
 
     switch_overs: SwitchOvers = Field(default_factory=dict)
-    """The first epoch of each version of the rules, as `version=epoch` separated by commas. All
-    reporters must use the same schedule. Default: the deployment record's, or else this
-    release's."""
+    """The first epoch of each rules version, as comma-separated `version=epoch` pairs. All
+    reporters must agree on them. Default: the deployment record's schedule, or else the built-in
+    one."""
 
     retention_days: int | None = Field(None, ge=14, le=36_500)
-    """Delete samples after this many days, at least 14, also from the archive. Hours that are
-    disputed or have unsettled leases stay. Default: keep all, because the audit needs them.
-    """
+    """Delete samples after this many days (at least 14), from the database and the archive. Hours
+    with a dispute or an unsettled lease are kept. Default: keep all samples, for audits."""
 
     restored_at: int = Field(0, ge=0)
-    """Unix time at which the database was restored from a backup. The reporter then avoids
-    contradicting reports that it may have signed before the restore."""
+    """Unix time at which the database was restored from a backup. The reporter then abstains in
+    rounds that it may already have signed, because a second, different report would cost its
+    bond."""
 
     def rule_schedule(self, recorded: Mapping[int, Epoch]) -> RuleSchedule:
         """Build the schedule of rule versions from SWITCH_OVERS and the deployment record's
@@ -116,8 +117,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     def signing_key(self) -> Signer | RemoteKey:
         """Return the local or remote key that signs reports.
 
-        Raises KeyRefused if it is missing or invalid, if both kinds are given, or if a remote
-        signer would be reached by plain http over a network.
+        Raises KeyRefused if the key is missing or invalid, or if both a local and a remote key are
+        set. It also refuses a remote signer that would be reached by plain http over a network.
         """
         if self.signer_url is None and self.signer_address is None:
             if self.key is None and self.keystore is None:

@@ -1,8 +1,8 @@
 """Writes an income statement: a workbook for people, CSV and JSON for programs.
 
-The tables must not be added together, so each gets its own CSV file. In the workbook, dates and
-amounts are typed cells, which every spreadsheet shows in its own locale. Untrusted text stays text,
-even if it begins like a formula.
+Each table gets its own CSV file, because summing across tables would count money twice. In the
+workbook, dates and amounts are typed cells, which every spreadsheet shows in its own locale.
+Untrusted text stays text, even if it begins like a formula.
 """
 
 from __future__ import annotations
@@ -237,7 +237,8 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
 
 
 def _csv_cell(value: object) -> str:
-    """Prefix an apostrophe to text that could become a formula, even after a semicolon."""
+    """Format a CSV cell, and put an apostrophe before text that looks like a formula. Do the same
+    after each semicolon, because some spreadsheets split cells there."""
     if not isinstance(value, str):
         return _text(value)
     parts = _CONTROL.sub("\ufffd", value).split(";")

@@ -1,11 +1,11 @@
 """A holder's income statement for a year: what was earned, and what was paid out.
 
-Income is earned by the second and paid when claimed. The tables of earnings and payouts thus show
-the same money, and must not be added. A borrower has a third table, of the interest paid.
+Income is earned by the second, and paid out when it is claimed. The tables of earnings and payouts
+therefore show the same money, and must not be added. A third table lists a borrower's interest.
 
-Days begin at midnight in the holder's time zone. The total earned is taken at each midnight, and
-rounded down as in the contract. A day's amount is the difference between two such totals, so the
-days add up to the contract's total.
+Days begin at midnight in the holder's time zone. A day's income is the growth of the holder's total
+earnings between two midnights. Each total is rounded down as in the contract, so the days add up to
+the contract's total exactly.
 """
 
 from __future__ import annotations
@@ -82,8 +82,8 @@ class EarnedDay:
 
 @dataclass(frozen=True, slots=True)
 class Payout:
-    """One payment on a statement, in 10⁻⁶ dollars. `paid_to` is the address that received it: the
-    holder, their chosen payee or loan wallet, or a lender to whom they paid interest."""
+    """One payment on a statement, in 10⁻⁶ dollars. `paid_to` is the recipient: the holder, their
+    payee or their loan wallet. For interest that the holder paid, it is the lender."""
 
     at: datetime
     share: Share
@@ -205,8 +205,8 @@ def parse_zone(name: str) -> ZoneInfo:
 
 
 def days_of(year: Year, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:
-    """Return a row for each day with income. `totals` is the cumulative income at the start of each
-    day in `Year.days`, in 10⁻⁶ dollars. It may end before the year does."""
+    """Return a row for each day with income. `totals` has the cumulative income at the start of
+    each day in `Year.days`, in 10⁻⁶ dollars. For an unfinished year, the list is shorter."""
     return [
         EarnedDay(day, share, source, after - before)
         for day, before, after in zip(year.days(), totals, totals[1:], strict=False)

@@ -1,8 +1,8 @@
 """Connections to PostgreSQL that cannot hang, and the errors that they raise.
 
-A firewall, a proxy or a failover can make a connection silent: nothing arrives, and nothing closes
-it. Keepalives do not detect this behind a proxy, which answers them itself. Both ends therefore
-have a limit of their own:
+A firewall, a proxy or a failover can leave a connection open although no data gets through. TCP
+keepalives do not always detect this, because a proxy answers them itself. Client and server
+therefore each have their own timeout:
 
 - The client gives up when no answer comes and the server is not working on one. A statement that
   is still running has no deadline, so long migrations and queries finish.
@@ -64,9 +64,9 @@ _SERVER_IS_FULL: Final = ("too many", "connection slots")
 class Timeouts:
     """Timeouts for a server or client that stops responding.
 
-    The client waits `answer_seconds` for a new connection (libpq waits at least 2 s). After
-    `answer_seconds` without an answer, the client checks whether the server is still working. The
-    server ends a session that holds locks and is silent for `session_seconds`.
+    `answer_seconds` limits the wait for a new connection, though libpq waits at least 2 s. If an
+    answer takes that long, the client checks whether the server is still working. If a session
+    holds locks and is silent for `session_seconds`, the server ends the session.
     """
 
     answer_seconds: float = 5.0
@@ -151,7 +151,7 @@ class WatchedConnection(psycopg.AsyncConnection):
         return not arrivals.poll(0)
 
     async def wait(self, gen: PQGen[_T], *args: Any, **kwargs: Any) -> _T:
-        """Wrap each of psycopg's exchanges with the server in a watch for a stalled connection."""
+        """Run one of psycopg's exchanges with the server, and abort it if the connection stalls."""
         self._active_at = time.monotonic()
         try:
             return await super().wait(self._noting_activity(gen), *args, **kwargs)

@@ -23,8 +23,8 @@ from rackstream.types import Address, ClusterId, Digest, Signature
 
 @dataclass(frozen=True, slots=True)
 class StoredChannel:
-    """A payment channel's stored totals, in 10⁻⁶ dollars. `signature` is that of the largest
-    voucher, or None if there is no voucher yet."""
+    """A payment channel's stored totals, in 10⁻⁶ dollars. `signature` belongs to the channel's
+    largest voucher, and is None until there is a voucher."""
 
     payer: Address
     key: Address
@@ -54,7 +54,7 @@ class StoredReceipt:
 
 @dataclass(frozen=True, slots=True)
 class JournalEntry:
-    """One update of a request's charge. It is written before the output that it pays for is sent.
+    """One update of a request's charge. It is stored before the customer gets the charged output.
 
     Closing a receipt adds its charge to the channel's total for that cluster and model. Receipts
     of x402 payments have the placeholder key NOBODY, and change no channel.
@@ -121,7 +121,7 @@ _CLOSE: Final = text(
 
 class JournalStore:
     def __init__(self, database: Database, partitions: Collection[int] = range(LEAD + 1)) -> None:
-        """`partitions` are the payer partitions that this process owns; they may change."""
+        """`partitions` are the groups of payers that this process serves. The set may change."""
         self._database = database
         self._partitions = partitions
 
@@ -162,8 +162,8 @@ class JournalStore:
         return None if row is None else _channel(row)
 
     async def record_collected(self, payer: Address, key: Address, collected_usd6: int) -> None:
-        """Raise a channel's spent amount to what the chain shows as collected, after a data
-        loss."""
+        """Increase a channel's spent amount to at least the amount collected on chain. The stored
+        amount can be lower only after a data loss."""
         await self._database.write(
             text(
                 "insert into channels (payer, key, promised_usd6, spent_usd6)"

@@ -3,9 +3,9 @@
 A receipt's status is not enough: a smart wallet's call can fail inside a transaction that succeeds.
 So a call counts as done only if the contract has emitted its event for this account.
 
-A hash is not enough either: a Safe returns a hash of its own, and speeding a transaction up changes
-its hash. So while the hash has no receipt, new blocks are searched for the event, and for a
-transaction that cancels the call.
+The hash from the wallet may never get a receipt: a Safe returns an internal hash, and speeding up a
+transaction changes its hash. So while there is no receipt, new blocks are searched for the event,
+and for a transaction that cancels the call.
 """
 
 from __future__ import annotations
@@ -204,8 +204,8 @@ async def get_outcome(
     sender: str = "",
     nonce: int = 0,
 ) -> Response:
-    """Report the result of the call (`to`, `data`), which a wallet sent as `tx_hash`. While it is
-    pending, return only `since`: the block after which the next request should search."""
+    """Report the result of the call (`to`, `data`), which a wallet sent as `tx_hash`. While the
+    call is pending, the answer has only `since`: the next request searches after that block."""
     platform = site_of(request).platform
     client, since = platform.client, since_block(request)
     call = await _parse_call(
@@ -253,8 +253,9 @@ async def get_obstacle(request: Request, address: str, calls: str) -> Response:
 async def _is_cancelled(
     client: ChainClient, sender: Address, nonce: int, since: int, last: int
 ) -> bool:
-    """Whether the wallet cancelled the call after block `since`, by an empty transaction to itself.
-    Any other transaction with this nonce proves nothing: the call may be queued behind it."""
+    """Whether the wallet cancelled the call after block `since`. To cancel, a wallet spends the
+    nonce on an empty transaction to itself. If some other transaction used the nonce, the call may
+    just be queued behind that one."""
     if await client.nonce_of(sender, last) <= nonce:
         return False
     while since + 1 < last:
@@ -351,7 +352,8 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """Select the events about the same share loan as `own`, and its lenders' failed payouts."""
+    """Select the events of the loan that the event `own` is about, and any deferred payments to
+    that loan's lenders. If `own` is not about a loan against shares, return it alone."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}

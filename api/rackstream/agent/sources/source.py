@@ -15,9 +15,9 @@ class Collected:
     """The new samples from a source, and the time up to which they are complete.
 
     Attributes:
-        samples: In ascending time, all after the previous `through_ms`.
-        through_ms: The source will return no more samples up to this time, in Unix milliseconds.
-        missing: Messages about GPUs that gave no sample, which counts as downtime.
+        samples: The samples, oldest first. All are later than the previous call's `through_ms`.
+        through_ms: All samples up to this time, in Unix milliseconds, have now been returned.
+        missing: Messages about GPUs that gave no sample. Those GPUs count as down.
     """
 
     samples: list[Sample]
@@ -35,8 +35,8 @@ class Source(Protocol):
     async def collect(self, now_ms: int) -> Collected | None:
         """New samples up to `now_ms`; None while no sample is due.
 
-        A recorded source can return a long period in parts: then `through_ms` is before `now_ms`,
-        and the caller calls again immediately.
+        A source that replays a recording may return only part of a long period. `through_ms` is
+        then earlier than `now_ms`, and the caller should call again at once.
 
         Raises:
             SourceUnavailable: No GPU can be read at the moment.

@@ -1,7 +1,7 @@
 """Reads what reporters publish: samples, lists of GPUs, and which samples a report is based on.
 
-Nothing is trusted: all of it is verified by signatures and by roots on chain. A folder keeps valid
-downloads, so that a later audit needs no reporter:
+Every download is verified against signatures and the Merkle roots on chain. Valid downloads are
+saved in a folder, so that a later audit needs no reporter. These are its files and their sources:
 
     proposals/<root>.json    GET /v1/peer/proposals/{root}
     batches/<id>.json        GET /v1/peer/batches/{id}
@@ -48,7 +48,8 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True)
 class ReportedHour:
-    """A reported hour's batches, identified by id or, from rules version 3 on, by shard root."""
+    """Identifies the sample batches behind a reported hour. Rules before version 3 list the
+    batches' ids. Later rules list the Merkle root of each shard."""
 
     batch_ids: Sequence[Digest]
     sample_root: Digest
@@ -60,10 +61,10 @@ FaultFinder = Callable[[bytes], Awaitable[str]]
 
 
 class SampleSource:
-    """Fetches the samples and manifests for an audit from a folder, an archive or reporters. Valid
-    downloads are saved in the folder.
+    """Fetches the samples and manifests for an audit from a folder, an archive or reporters.
 
-    If no reporter has valid data, returns the invalid data, so that the audit can show the fault.
+    Valid downloads are saved in the folder. If reporters serve only invalid data, the methods
+    return that data, so that the audit can show what is wrong with it.
     """
 
     def __init__(
@@ -91,10 +92,8 @@ class SampleSource:
     async def hours(
         self, root: Digest, root_of: Callable[[Mapping[ClusterId, ReportedHour]], Digest]
     ) -> dict[ClusterId, ReportedHour]:
-        """Fetch a report's cluster entries. `root_of` recomputes the report's root to verify them.
-
-        Raises NotFound or InvalidInput.
-        """
+        """Fetch each cluster's hour in the report with this `root`. Raises NotFound or
+        InvalidInput. To verify the download, `root_of` must compute the same root from it."""
 
         async def fault_of(content: bytes) -> str:
             try:
@@ -114,7 +113,7 @@ class SampleSource:
     async def shard(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest, fault_of: FaultFinder
     ) -> bytes:
-        """The signed batches behind a shard's root, one a line. Raises NotFound."""
+        """Fetch the signed batches of the shard with this root, one per line. Raises NotFound."""
         name = to_hex(root)
         path = f"/v1/peer/epochs/{epoch}/clusters/{cluster_id}/shards/{shard}/roots/{name}/batches"
         return await self._read(f"shards/{epoch}-{name}.jsonl", path, fault_of)
@@ -141,8 +140,8 @@ class SampleSource:
         return await self._document(gpus_name(root), path, fault_of)
 
     async def from_archive(self, read: Callable[[Archive], Awaitable[_Result]]) -> _Result:
-        """Call `read` on the archive, with retries. Raises NotFound if the read fails. Once the
-        retries have run out (after a minute), all later calls fail at once."""
+        """Call `read` on the archive. Raises NotFound if it fails. An unavailable archive is
+        retried for a minute. If it is still unavailable then, all later calls fail at once."""
         assert self.archive is not None
         pauses = iter(_ARCHIVE_PAUSES)
         while not self._archive_failure:

@@ -43,7 +43,7 @@ _ONLY_IF_ANY = ("escrowed", "undistributed")
 
 
 def print_overview(result: DemoResult, files: Mapping[str, Path], output: Console) -> None:
-    """Print the measurements, payments, earners and equations, and the paths of `files`."""
+    """Print a summary of the demo and its accounting checks, then the paths of `files`."""
     width = min(output.width, WIDTH)
     opened, total = result.scenario.opened, totals_of(result.end)
     hours = len(result.scenario.epochs)
@@ -189,7 +189,7 @@ def _section(title: str, table: Table, output: Console) -> None:
 
 
 def _print_equations(equations: Sequence[Equation], output: Console) -> None:
-    """Print the number of equations that hold, and each failing one in full."""
+    """Print how many accounting equations hold or fail, and the values of each failing one."""
     failing = [equation for equation in equations if not equation.holds]
     if not failing:
         output.print(f"[bold green]All {len(equations)} equations hold.[/]", highlight=False)

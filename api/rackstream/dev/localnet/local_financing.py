@@ -1,6 +1,6 @@
-"""The financing of the local cluster's GPUs: nine tenths by shares, a tenth by a loan.
+"""The financing of the local cluster's GPUs: shares pay for 90 %, and a loan for 10 %.
 
-The loan is small, because the recorded cluster is idle for most of a day.
+The loan is small because the cluster earns little: its recorded GPUs are idle for most of a day.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from rackstream.types import BPS, Address
 SUBSCRIPTIONS = dict(
     zip(dev_accounts.HOLDERS, (400_000, 250_000, 200_000, 100_000, 50_000), strict=False)
 )
-"""The whole shares that the first five holders subscribe. The sixth buys from them later."""
+"""How many whole shares each of the first five holders subscribes. The sixth buys later."""
 
 REFUNDED_SHARES = 50_000
 """The shares subscribed by the investor who loses admission and is refunded."""
@@ -39,8 +39,8 @@ _LENDERS_BPS = dict(zip(dev_accounts.LENDERS, (6_000, 4_000), strict=True))
 
 @dataclass(frozen=True)
 class LocalFinancing:
-    """A completed offering, and the facility for the cluster's loan. `steps` lists the events until
-    the cluster went live, each with its Unix second."""
+    """A completed offering, and the contract of the cluster's loan. `steps` lists what happened
+    until the cluster went live, each event with its Unix time."""
 
     offering: Address
     vehicle: Address

@@ -1,5 +1,5 @@
-"""Vouchers, locks and session keys of InferencePayments, and the packed vouchers that
-`contracts/payments/VoucherBatch.sol` reads. Amounts are in 10⁻⁶ dollars.
+"""The signed messages of the contract InferencePayments: vouchers, locks and session keys. Also
+packs vouchers for `contracts/payments/VoucherBatch.sol`. Amounts are in 10⁻⁶ dollars.
 
 `domain` always comes from `payments_domain`, so a signature is valid for one contract on one chain.
 """
@@ -72,8 +72,8 @@ def payments_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
 def voucher_message(
     domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int
 ) -> TypedMessage:
-    """Build the message that lets `gateway` collect up to `cumulative_usd6` in total from the
-    signing key's channel. The key is `payer` itself or one of its session keys."""
+    """Build a voucher's message. It lets `gateway` collect up to `cumulative_usd6` in total from
+    the channel of the key that signs it. That key is `payer` itself or one of its session keys."""
     return TypedMessage(domain, "Voucher", _VOUCHER_FIELDS, (payer, gateway, cumulative_usd6))
 
 
@@ -93,8 +93,8 @@ def lock_message(
     cover_usd6: int,
     until: int,
 ) -> TypedMessage:
-    """Build the message that lets `gateway` lock `payer`'s funds for the channel of `key`. The lock
-    covers up to `cover_usd6` in total, and expires at the Unix second `until`."""
+    """Build the message that lets `gateway` lock `payer`'s funds for the channel of `key`. `Lock`
+    explains `cover_usd6` and `until`."""
     return TypedMessage(domain, "Lock", _LOCK_FIELDS, (payer, key, gateway, cover_usd6, until))
 
 
@@ -103,7 +103,7 @@ class SessionAuthorization:
     """A payer authorises `key` to spend up to `limit_usd6` at `gateway`.
 
     Attributes:
-        limit_usd6: Includes the amount already collected.
+        limit_usd6: The key's total limit. What was already collected counts towards it.
         expires_at: The Unix time at which the key expires. Nothing can be collected from then on.
         nonce: The payer's current nonce on chain.
         deadline: The last Unix second at which the authorisation can be submitted.
@@ -193,7 +193,7 @@ class Lock:
     """A signed permission for the gateway to lock part of the payer's balance for a channel.
 
     Attributes:
-        cover_usd6: The channel's total of collected and locked money, 0 to MAX_USD6.
+        cover_usd6: The amount to lock plus all that the channel has paid so far, 0 to MAX_USD6.
         until: The Unix second at which the lock expires.
     """
 
@@ -243,7 +243,7 @@ class Lock:
         )
 
     def payload(self) -> dict[str, Any]:
-        """Encode the lock for a payment's JSON, without the fields that the voucher has too."""
+        """Encode the lock for a payment's JSON. Payer, key and gateway follow from the voucher."""
         return {
             "coverUsd6": str(self.cover_usd6),
             "until": self.until,
@@ -263,11 +263,12 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """Divides a voucher's money among works (cluster and model), paying `parts` in order.
+    """Divides a voucher's money among works. A work is one model served by one cluster.
 
     Attributes:
         collected_usd6: The amount already collected from the channel. The parts come on top of it.
-        parts: 1 to MAX_PARTS pairs of (index in the batch's list of works, amount in 10⁻⁶ dollars).
+        parts: 1 to MAX_PARTS pairs, which are paid in order. Each has an index into the batch's
+            list of works, and an amount in 10⁻⁶ dollars.
     """
 
     collected_usd6: int
@@ -275,7 +276,7 @@ class Split:
 
 
 Allocation = int | Split
-"""Either a split, or the index of the one work in the batch that receives everything."""
+"""Who gets a voucher's money: a `Split`, or the index of the one work that gets all of it."""
 
 
 def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:

@@ -1,6 +1,5 @@
-"""Decodes a settled batch of x402 payments from the events of `contracts/payments/X402Settler.sol`:
-payers, amounts and credits. Amounts are in 10⁻⁶ dollars.
-"""
+"""Decodes a settled batch of x402 payments from the events of `contracts/payments/X402Settler.sol`.
+A credit is the unused part of a payment. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 
@@ -43,16 +42,15 @@ class ExactBatch:
         )
 
     def index_of(self, auth: Authorization) -> int | None:
-        """Return a payment's position in the batch; None unless it was settled in full."""
+        """Return a payment's index in the batch; None if it was not settled for its full amount."""
         wanted = SettledPayment(auth.payer, auth.value, int.from_bytes(auth.nonce))
         return self.payments.index(wanted) if wanted in self.payments else None
 
     def credit_at(self, place: int, words: Sequence[int]) -> int | None:
-        """Return the credit for the payment at index `place`. `words` come from the Credited event.
-        Each word holds a payer and an amount, in the order of the payments.
+        """Return the credit for the payment at index `place`, from the Credited event's `words`.
 
-        Returns None if only some of the payer's payments were credited: the words then do not show
-        which ones.
+        The words are in the order of the payments, but name only payers and amounts. If just some
+        of a payer's payments were credited, they cannot be told apart, and the result is None.
         """
         payments = enumerate(self.payments)
         payer = self._paid_at(place).payer
@@ -63,8 +61,8 @@ class ExactBatch:
         return amounts[places.index(place)] if len(amounts) == len(places) else None
 
     def credit_in(self, place: int, credits: Sequence[int]) -> int:
-        """Return the credit for the payment at index `place`, from the settler's calldata. Each
-        word of `credits` holds an index and an amount."""
+        """Return the credit for the payment at index `place`. `credits` comes from the settler's
+        calldata, where each word holds a payment's index and its credit."""
         self._paid_at(place)
         return sum(word & _CREDIT for word in credits if word >> 64 == place)
 

@@ -1,8 +1,8 @@
-"""A cluster's income of the last 30 days by payer, compared with the work of its GPUs.
+"""Sums a cluster's income of the last 30 days by payer, and compares it with the GPUs' work.
 
-A payment is related if its payer is a declared related party, or if an officer of the cluster buys
-inference or a lease. An officer's payments straight to the waterfall are not related: they count as
-outside income, which is shown separately.
+Income is *related* if it comes from a declared related party, or from an officer of the cluster who
+buys inference or a lease. If an officer pays directly into the waterfall, the payment counts
+instead as *outside income*: money that the GPUs earned off the platform.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 WINDOW_HOURS: Final = 30 * 24
 STATEMENT_LAG_HOURS: Final = 35 * 24
-"""After the last stated period of outside income ends, its rate is assumed for this long."""
+"""Outside income is assumed to continue for this long after the last period that was paid."""
 
 
 @dataclass(frozen=True)
@@ -29,15 +29,15 @@ class IncomeSources:
     Attributes:
         inference_usd6: Inference income, including the platform's fee and royalties.
         payers, largest_bps: The number of payers, and the largest payer's part of the payments.
-            Accounts that pass on income from outside do not count.
+            Officers who only forward outside income are not counted as payers.
         unknown_usd6: Income whose payer cannot be determined.
-        unpaid_gpu_seconds: Busy time that was not billed, and that no income from outside covers.
-            None if customers paid, but the agents do not report which time was billed.
-        covered_usd6: Outside income earned in the measured hours, whenever it was paid.
+        unpaid_gpu_seconds: Busy time that earned neither billed income nor outside income. None if
+            this is unknown, because customers paid but the agents report no billable time.
+        covered_usd6: Outside income earned in the measured hours, no matter when it was paid.
         covered_gpu_seconds: Busy time in the periods that outside income was paid for.
         customers_usd6: What the cluster received from unrelated customers on chain.
-        excluded_usd6: Related income, plus any outside income above `outside_rate_usd6`.
-        outside_rate_usd6: The latest hourly rate of outside income, multiplied by `hours`.
+        excluded_usd6: Income from related parties, plus outside income above `outside_rate_usd6`.
+        outside_rate_usd6: The outside income that the period would earn at the latest hourly rate.
     """
 
     hours: int
@@ -65,7 +65,7 @@ class IncomeSources:
 
     @property
     def per_busy_hour_usd6(self) -> int | None:
-        """The income of a busy GPU-hour, without related parties and fees."""
+        """The income per busy GPU-hour, excluding fees and payments by related parties."""
         return _per_hour(self.customers_usd6 + self.covered_usd6, self.busy_gpu_seconds)
 
     @property
@@ -81,10 +81,10 @@ def income_sources(
     relations: Sequence[Relation],
     officers: Collection[Address],
 ) -> IncomeSources:
-    """Sum a cluster's income by source over the 30 days up to epoch `now`. The cluster went live in
-    epoch `first`.
+    """Sum a cluster's income by source over the 30 days up to epoch `now`.
 
-    `payments` also includes payments from before the window, if they state a period.
+    `first` is the epoch in which the cluster went live. Include older payments in `payments` if
+    they state the period in which the money was earned, since that period may overlap the 30 days.
     """
     window = range(max(first, now - WINDOW_HOURS), now)
     hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}
@@ -154,7 +154,7 @@ def income_sources(
 def unrelated_payments(
     payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
 ) -> list[Payment]:
-    """The payments that count as income: those that state a period, or have unrelated payers."""
+    """Drop the payments of related parties, except those that state a period of outside income."""
 
     def is_related(payment: Payment) -> bool:
         is_own = payment.payer in officers and payment.source is not Source.OUTSIDE

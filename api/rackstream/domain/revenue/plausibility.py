@@ -48,8 +48,8 @@ class MeteredHour(NamedTuple):
 
 
 def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
-    """Yield a warning for each day whose energy does not match its work. `hours` must be sorted
-    oldest first. They are grouped into 24-hour days, and the last day ends with the newest hour."""
+    """Yield a warning for each day whose energy use does not match the GPUs' work. `hours` must be
+    sorted oldest first. Days are groups of 24 hours, counted back from the newest hour."""
     for end in range(len(hours), HOURS - 1, -HOURS):
         day = hours[end - HOURS : end]
         joules = 3_600 * sum(hour.figures.energy_wh for hour in day)
@@ -73,7 +73,7 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
 
 
 def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
-    """Estimate from a day's energy how much busy time was reported as idle. It is a lower bound."""
+    """Estimate from a day's energy use the minimum busy time that was reported as idle."""
     excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
     watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
     idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)
@@ -83,8 +83,8 @@ def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
 def sales_doubts(
     available_gpu_seconds: Mapping[Epoch, int], served_at: Iterable[int]
 ) -> Iterator[Doubt]:
-    """Warn of requests served although final figures show no available GPU in that hour or the hour
-    before. Both hours are checked because an answer or a sample can span two hours."""
+    """Warn if requests were served while, by the final figures, no GPU was available. The hour
+    before must have had none either, because an answer or a sample can span two hours."""
     for epoch, count in sorted(Counter(map(epoch_at, served_at)).items()):
         if available_gpu_seconds.get(epoch) == 0 == available_gpu_seconds.get(Epoch(epoch - 1)):
             text = f"no GPU was available, but receipts show requests: {count:,}"

@@ -1,5 +1,5 @@
-"""The messages that transfer a large manifest. Each message is a manifest of at most 4,096 GPUs,
-plus the extra JSON keys below.
+"""The messages that transfer a large GPU manifest in pages of at most 4,096 GPUs. Each message has
+the JSON format of a manifest, with the extra keys below.
 
 | message | keys | GPUs |
 |---|---|---|
@@ -35,7 +35,7 @@ _END: Final = b"\n]}"
 
 
 def _depth(gpus: int) -> int:
-    """Return the smallest tree depth at which each node's GPUs fit into one page."""
+    """Return the first depth of the Merkle tree at which the GPUs of each subtree fit one page."""
     return (max(gpus - 1, 0) // PAGE_GPUS).bit_length()
 
 
@@ -101,7 +101,7 @@ def whole(cluster_id: ClusterId, table: GpuTable) -> bytes:
 def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
     """Parse a whole manifest. The output of `streamed` is read page by page, to save memory.
 
-    Raises InvalidInput. `GpuTable.checked_root` finds a GPU that is in two pages.
+    Raises InvalidInput. To detect a GPU that appears in two pages, call `GpuTable.checked_root`.
     """
     start = _START.match(manifest)
     if start and manifest.endswith(_END):
@@ -123,8 +123,8 @@ def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
 
 @dataclass(frozen=True)
 class Difference:
-    """The GPUs removed and added between two manifests, whose Merkle roots are `base` and `root`. A
-    changed GPU is in both lists."""
+    """The change from the manifest with Merkle root `base` to the manifest with `root`. A GPU whose
+    entry changed is in both `removed` and `added`."""
 
     cluster_id: ClusterId
     base: Digest

@@ -1,15 +1,13 @@
 """Speeds up an epoch's computation by treating all GPUs of a regular node as one GPU.
 
-A node is *regular* if:
+A node is the set of GPUs that one agent samples. Nearly all nodes are *regular*, which means:
 
-- its GPUs have the same interval, time in service and admission;
-- each batch is one run (see `blocks`) of all its GPUs, and no two batches have the same time;
-- no sample has an XID, and no counter decreases.
+- its GPUs have the same sampling interval and time in service, and are all admitted or all not;
+- each batch has one sample of every GPU, all with the same time, and no two batches share a time;
+- no sample has an XID error, and no energy counter decreases.
 
-Its GPUs then cover the same time, so their values can be summed before the figures are computed. A
-node is identified by the roster row of its first GPU.
-
-Nearly all samples are of regular nodes. Their times and GPUs are read only once per batch.
+The GPUs of such a node cover the same time, so their values can be summed before the figures are
+computed. The roster is the table of all GPUs. A node is identified by the row of its first GPU.
 """
 
 from __future__ import annotations
@@ -31,13 +29,13 @@ _Positions = NDArray[np.intp]
 
 
 class Merged(NamedTuple):
-    """The samples after merging. Each batch of a regular node becomes one sample of the node's
-    first GPU, which holds the batch's sums.
+    """The samples after merging. Each batch of a regular node has become one sample with the sums
+    of the batch. That sample is attributed to the node's first GPU.
 
     Attributes:
         samples: Each GPU's samples are in batch order. `gpu` is a row of the roster, `at` the time
             since the window's start, and `batch` an index among the batches of all parts.
-        counts: The number of samples of each batch, kept or not, after merging.
+        counts: The number of samples in each batch after merging, including any that were dropped.
         stand_ins: For each GPU, the row of the GPU that now holds its samples.
     """
 
@@ -55,7 +53,7 @@ def merge_regular(
 ) -> Merged:
     """Merge each regular node's simultaneous samples into one, so that there is less to compute.
 
-    Only samples in chosen batches, inside the window, and of GPUs in the roster `table` are kept.
+    Drops samples that are outside the window, in a batch not chosen, or of a GPU not in `table`.
     """
     rows = np.arange(len(table))
     is_first = np.append(True, table["agent"][1:] != table["agent"][:-1])[: len(table)]
@@ -99,11 +97,11 @@ def merge_regular(
 
 
 class _Part(NamedTuple):
-    """A group of batches. `batches` is its range among the batches of all groups.
+    """A group of batches. `batches` is the group's slice of the list of all batches.
 
     Attributes:
-        rows: Each GPU's row in the roster, or -1.
-        whole: For each GPU, the size of the complete node that starts with this GPU, or 0.
+        rows: Each GPU's row in the roster; -1 if the roster does not list the GPU.
+        whole: For a node's first GPU, the node's size if all its other GPUs follow. Otherwise 0.
     """
 
     columns: BatchColumns
@@ -115,7 +113,7 @@ class _Part(NamedTuple):
     def all_of(
         cls, parts: Sequence[BatchColumns], ids: NDArray[np.void], sizes: _Positions
     ) -> Iterator[_Part]:
-        """Build the parts. `sizes` has each node's GPU count in its first row, and 0 elsewhere."""
+        """Build the parts. `sizes` has a node's GPU count at the row of its first GPU, else 0."""
         # A block usually has the GPUs of the roster, or else those of the block before.
         known, rows, whole, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), sizes, 0
         row_of: dict[bytes, int] = {}

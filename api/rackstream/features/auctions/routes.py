@@ -49,7 +49,7 @@ async def auction_page(request: Request, cluster_id: str) -> Response:
 
 @routes.wallet("/enforce")
 async def get_enforce(request: Request, clusters: str, dollars: str) -> Response:
-    """The transaction that opens an auction, or the approval that it needs first."""
+    """The next transaction to open an auction: an approval if needed, then the first bid."""
     with typed():
         usd6 = parse_dollars(dollars, "The bid")
     return await simulated_step(request, plans.enforce, parse_clusters(clusters)[0], None, usd6)
@@ -57,7 +57,7 @@ async def get_enforce(request: Request, clusters: str, dollars: str) -> Response
 
 @routes.wallet("/bid")
 async def get_bid(request: Request, clusters: str, dollars: str) -> Response:
-    """The transaction that bids, or the approval that it needs first."""
+    """The next transaction to place a bid: a stablecoin approval if needed, then the bid."""
     with typed():
         usd6 = parse_dollars(dollars, "The bid")
     return await simulated_step(request, plans.bid, parse_clusters(clusters)[0], usd6)
@@ -83,7 +83,7 @@ async def get_withdraw(request: Request, address: str, clusters: str) -> Respons
 
 @routes.api("/v1/clusters/{id}/auction", "Get a cluster's auction", 404)
 async def get_auction(request: Request, cluster_id: ClusterIdPath) -> AuctionAnswer:
-    """The auction's bids and end, the recipients of the price, and the bidders' refunds."""
+    """Returns an auction's bids and end time, who gets the proceeds, and the bidders' refunds."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     sale = await site.get(AuctionReader).sale(reading.known(cluster_id), reading.block)

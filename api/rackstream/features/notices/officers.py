@@ -60,7 +60,7 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
 
 
 def recovery_notice(order: Order) -> Notice:
-    """Build the notice that tells a lost wallet's replacement when to execute the recovery."""
+    """Tell the wallet that replaces a lost one when it can execute the recovery order."""
     text = (
         f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
         f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."

@@ -1,7 +1,8 @@
-"""Prevents payments to a lost wallet that a legal order has replaced in another cluster.
+"""Prevents payments to a lost wallet, whose key a thief may hold.
 
-Such a wallet is blocked everywhere, and a thief may hold its key. Unless it is frozen in the paying
-cluster, it still gets income. Older releases also pay it sale proceeds, refunds and repayments.
+A legal order replaces a lost wallet in one cluster, and blocks its transfers in all clusters. But
+each other cluster keeps paying it income until the wallet is frozen there. Contracts of older
+releases also pay it sale proceeds, refunds and repayments.
 """
 
 from __future__ import annotations
@@ -15,22 +16,21 @@ from rackstream.types import Address
 
 
 def refunds_lost_wallets(platform: Platform) -> bool:
-    """Whether the Offering is old enough (before release 0.4.0) to pay refunds to lost wallets."""
+    """Whether the Offering contract predates release 0.4.0, and so pays refunds to lost wallets."""
     record = platform.deployment.find(Offering.ABI)
     return record is not None and record.release in (None, "0.2.0", "0.3.0")
 
 
 def pays_lost_wallets(platform: Platform) -> bool:
-    """Whether the platform is old enough (before release 0.5.0) to pay proceeds to lost wallets."""
+    """Whether the contracts predate release 0.5.0, and so pay sale proceeds to lost wallets."""
     record = platform.deployment.find("CapitalProceeds")
     return record is not None and record.release in (None, *OLDER_RELEASES)
 
 
 async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> Step | None:
-    """Build the step that freezes the wallet that would receive `account`'s money, if it is lost.
-
-    Returns None if that wallet is not lost, or was frozen for this reason before.
-    """
+    """Build the step that freezes a lost wallet before it is paid. That wallet is `account` or, if
+    `account` was replaced, its newest successor. Returns None if the wallet is not lost, or if it
+    was already frozen once as lost."""
     if await platform.identity.read("canSend", account, block=NEXT_BLOCK):
         return None
     share, enforcement = await platform.share(cluster_id), platform.contract("Enforcement")

@@ -30,8 +30,8 @@ def server_url(url: str) -> str:
 class Server:
     """An inference server's entry in a fleet file.
 
-    `models` maps public model names to the server's own names. `gpus` has its GPUs' UUIDs.
-    `template_tokens` is the maximum number of tokens that the server adds to a prompt.
+    `models` maps each public model name to the name that the server uses. `gpus` lists the UUIDs of
+    the server's GPUs. `template_tokens` is the most tokens that the server adds to a prompt.
     """
 
     cluster_id: int
@@ -93,12 +93,10 @@ def put_all(
 
 
 def remove_server(fleet: Path, url: str, model: str | None = None) -> list[str]:
-    """Remove a server from the fleet file, or only one of its models. Quotes stay.
+    """Remove a server, or only its `model`, from the fleet file. Price quotes are kept.
 
-    Returns: The names of the models that the server no longer gets requests for.
-
-    Raises:
-        NotFound: The file has no such server, or the server no such model.
+    Returns the names of the models that were removed from the server. Raises NotFound if the file
+    has no such server, or if the server has no such model.
     """
     content = _content(fleet)
     removed: list[str] = []

@@ -1,4 +1,4 @@
-"""The routes of positions, claims, a wallet's notices, and spread purchases."""
+"""Routes for an account's positions, claims and notices, and for purchases across clusters."""
 
 from __future__ import annotations
 
@@ -94,8 +94,8 @@ async def get_purchase_page(
 
 @routes.wallet("/claim")
 async def get_claim(request: Request, address: str, clusters: str) -> Response:
-    """The next transaction that pays an account what it is owed in these clusters. Income is
-    claimed last: it accrues every second, so claiming it first would block the other payments."""
+    """The next transaction that pays an account what it is owed in these clusters. Income comes
+    last. More of it accrues every second, so if it came first it would always be the next step."""
     site, owner = site_of(request), parse_address(address, "address")
     cluster_ids, reading = parse_clusters(clusters), await newest_block(site.platform)
     accounts = site.get(PortfolioReader).accounts
@@ -161,8 +161,11 @@ async def get_positions(request: Request, address: AddressPath) -> PositionsAnsw
 
 @routes.api("/v1/portfolio/{address}/notices", "List an address's notices", 400)
 async def get_notices(request: Request, address: AddressPath) -> NoticesAnswer:
-    """Returns the warnings and deadlines for an address and its clusters, cached for up to a
-    minute. `/portfolio/{address}/notices.atom` and `.ics` serve them as a feed and a calendar."""
+    """Returns the warnings and deadlines for an address and its clusters.
+
+    The answer can be up to a minute old. The same notices are available as a feed at
+    `/portfolio/{address}/notices.atom`, and as a calendar at `/portfolio/{address}/notices.ics`.
+    """
     polls = site_of(request).get(NoticePolls)
     account, notices = await polls.get(parse_address(address, "address"))
     return notices_answer(account.block, notices)

@@ -38,7 +38,7 @@ _HOUR_RANGE: Final = re.compile(r"(\d\d?) ?[-–\udc96] ?\d\d?")
 _TIGHT_RANGE: Final = re.compile(r"(?:^| )(\d\d?):(\d\d)-(\d\d?):(\d\d)$")
 _ZONE_NAME: Final = re.compile(r" \(([A-Z/]+)\)$| ([A-Z]{1,3}[DSEP]T)$")
 _ABOUT_TIMES: Final = re.compile(r"(?!.*(?<![+\d-])\d\d?:\d\d).*(?:times|hours|time ?zone)", re.I)
-"""Matches a title that describes the table's times, but not one that says when it was created."""
+"""Matches a title about the table's times or zone, unless it has a time of day (a timestamp)."""
 _MIDNIGHT: Final = re.compile(r"(?<![^ T])(?:0?0:00(?::00)?(?![:\d])|12:00(?::00)? ?AM)", re.I)
 _LATE: Final = re.compile(r"(?<![^ T])(?:2[34]:\d\d|11:\d\d(?::\d\d)? ?PM)", re.IGNORECASE)
 _NOT_MIDNIGHT: Final = re.compile(r"[ T](?!0?0:00|12:00(?::00)? ?AM)\d\d?:\d\d")
@@ -61,10 +61,11 @@ class TimeCells:
 
 
 class PriceTimes:
-    """Parses the times of a price table. `notes` lists where file and options disagree."""
+    """Parses the times of a price table. `notes` lists conflicts between file and options."""
 
     def __init__(self, rows: Rows, zone: tzinfo | None, date_order: str | None) -> None:
-        """`date_order` (day or month first) comes from the layout or an earlier sheet."""
+        """`date_order` says whether the day or the month comes first in a date. It is known from
+        the layout or from an earlier sheet, or else None."""
         self._rows = rows
         self._zone = zone
         self._name = rows.place("time").name
@@ -74,9 +75,9 @@ class PriceTimes:
         self.notes: list[str] = []
 
     def parse(self, cells: Sequence[TimeCells]) -> tuple[list[int], list[str], bool]:
-        """Parse the rows' times. Raises TableRefused with the row and the remedy.
+        """Parse the rows' times. Raises TableRefused, which names the row and a remedy.
 
-        Returns their Unix seconds, their descriptions, and whether they mark the ends of intervals.
+        Returns the Unix times, a text for each, and whether the times mark the ends of intervals.
         """
         if stated_stamps(self._rows) not in (None, self._stamps):
             self.notes.append(f"stamps={self._stamps} replaces what the file says.")
@@ -109,7 +110,7 @@ class PriceTimes:
             self.notes.append(f"The time zone {shown(stated)} is unclear, so --zone applies.")
 
     def _with_ends_of_days(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """Rewrite 00:00 as 24:00 if the file uses it for the end of a day, after 23:00."""
+        """Rewrite 00:00 as 24:00 if the file lists midnight as a day's last time, after 23:00."""
         votes = 0
         for cell, other in (*pairwise(cells), *pairwise(cells[::-1])):
             found = _MIDNIGHT.search(cell.time)
@@ -140,7 +141,8 @@ class PriceTimes:
         return starts
 
     def _is_time_in_date(self, cells: Sequence[TimeCells]) -> bool:
-        """Whether the date column has the time of day, so the hour column can be ignored."""
+        """Whether the date column includes the time of day, which makes the hour column
+        redundant."""
         is_number = cells[0].time.isdecimal() and len(cells[0].time) <= len("24")
         return is_number and any(_NOT_MIDNIGHT.search(cell.date) for cell in cells)
 
@@ -247,11 +249,12 @@ class PriceTimes:
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
-        """Map a day's hour numbers to Unix times. Returns {} unless the clocks change that day and
-        no hour is missing.
+        """Map the hour numbers of a day on which the clocks change to Unix times. Returns {} for
+        any other day, or if an hour is missing.
 
-        Suppliers number such a day in several ways, so only the numbers' order is used. The
-        exception is a repeated hour numbered 25: the position of its rows gives its time.
+        Suppliers number such a day in different ways, so the hours are simply counted in order.
+        Some give the repeated hour the number 25. That hour is then placed by its position in the
+        file.
         """
         if self._zone is None:
             return {}
@@ -279,8 +282,8 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Apply the column that flags the repeated hour at the end of summer time. Ignore it if it
-        flags a time that occurs only once: the column then marks summer time itself."""
+        """Mark the times that the file flags as the repeated hour at the end of summer time. If a
+        flagged time does not occur twice, the flag must mean "summer time", and is ignored."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]

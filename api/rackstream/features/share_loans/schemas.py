@@ -18,8 +18,8 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Mode
 
 
 class ListedShareLoanOffer(Model):
-    """An offer to lend against shares. `ShareLoans.borrow` takes the fields from `maker` through
-    `salt`, in this order, as its `offer`."""
+    """An offer to lend against shares. To borrow, pass the fields from `maker` through `salt`, in
+    this order, as the argument `offer` of `ShareLoans.borrow`."""
 
     offer_id: Hash
     maker: Account = Field(description="The lender.")

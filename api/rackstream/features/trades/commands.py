@@ -106,7 +106,7 @@ async def buy(run: Run, **terms: Any) -> None:
 async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
     """Accept a specific offer to buy or sell shares.
 
-    If the trade would be refused, the command names the nearest numbers of shares that would pass.
+    If your number of shares is not allowed, the command suggests the nearest numbers that are.
     """
     await _send(run, await _planner(run).take(run.address, offer, shares), again)
 

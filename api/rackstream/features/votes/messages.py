@@ -93,7 +93,7 @@ def describe_objection(due: DueObjection) -> str:
 
 
 def describe_waiting(vote: Waiting) -> str:
-    """Describe a vote or objection that an account has yet to make, with the command for it."""
+    """Remind an account to delegate, vote or object, and name the command that does so."""
     if isinstance(vote, DueObjection):
         command = f"vote propose {vote.cluster_id} --object {calls.short_id(vote.call.id)}"
         return f"Cluster {vote.cluster_id}: {describe_objection(vote)} Run `rackstream {command}`"

@@ -1,4 +1,4 @@
-"""Plans delegations, proposals and votes, and adds voting to Vehicles that predate it."""
+"""Plans delegations, proposals and votes. Also adds voting to older clusters that lack it."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ from rackstream.formatting import shares, utc
 from rackstream.types import Address
 
 _DELEGATION_SECONDS: Final = 30
-"""How long to wait for the block from which a new delegation counts."""
+"""The longest wait for the block in which a new delegation takes effect."""
 
 _PROCEDURE: Final = (
     "Holders have 3 days to delegate, then 7 days to vote. The proposal needs more votes for than"
@@ -78,9 +78,9 @@ class TrusteeRequest:
 
 
 async def delegate(platform: Platform, holder: Address, cluster_id: int, to: Address) -> Plan:
-    """Plan the delegation of the holder's votes to `to`. The zero address ends a delegation.
+    """Plan to delegate the holder's votes to `to`. The zero address ends a delegation.
 
-    Raises VoteRefused if `to` has no vote.
+    Raises VoteRefused if `to` is not allowed to vote.
     """
     votes, _ = await read_votes(platform, cluster_id)
     seat = votes.seat
@@ -195,10 +195,11 @@ async def hand_over(
 ) -> Plan:
     """Plan the next steps that let the holders of an old Vehicle (before release 0.4.0) vote.
 
-    1. The sponsor deploys a voting contract, declares itself related, and names it sponsor.
-    2. The other offices agree, once that contract's code and the declaration are checked.
+    1. The sponsor deploys a voting contract and declares itself a related party. It then proposes
+       the voting contract as the new sponsor.
+    2. The other offices agree. Their plan first checks the contract's code and the declaration.
 
-    Raises Conflict if the offering is not settled, or the sponsor has not begun.
+    Raises Conflict if the offering is not settled, or if step 2 is tried before step 1.
     """
     vehicle, reader = await vehicle_of(platform, cluster_id), VoteReader(platform)
     sponsor = await vehicle.sponsor()
@@ -266,8 +267,8 @@ def _call_of(seat: Seat, wanted: Answer | TrusteeRequest) -> VehicleCall:
 
 
 async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | None:
-    """Return the self-delegation that `proposer` needs, if any. Raises VoteRefused if it would
-    still have too few votes."""
+    """Return the step in which `proposer` delegates to itself, if it needs those votes to propose.
+    Raises VoteRefused if it would have too few votes even then."""
     trustee = roles.over(roles.TRUSTEE, seat.cluster_id)
     if await seat.vehicle.sponsor() == proposer:
         return None
@@ -293,8 +294,8 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
 
 
 async def _wait_until_counted(seat: Seat, proposer: Address, needed: int) -> None:
-    """Wait for the block in which a new delegation counts: the governor reads votes as of the
-    previous second. Raises VoteRefused if no such block comes."""
+    """Wait until a new delegation counts. The voting contract reads the votes of one second ago, so
+    the delegation counts only in a later block. Raises VoteRefused on timeout."""
     for _ in range(2 * _DELEGATION_SECONDS):
         second = await seat.governor.read("clock", block=NEXT_BLOCK) - 1
         if await seat.share.read("getPastVotes", proposer, second, block=NEXT_BLOCK) >= needed:

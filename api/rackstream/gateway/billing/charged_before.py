@@ -11,7 +11,7 @@ from rackstream.types import ClusterId
 
 
 class ChargedBefore:
-    """Stands in for the payment of a retry whose first attempt was charged. It charges nothing."""
+    """The payment of a retried request whose first attempt was already charged. It is free."""
 
     def __init__(self, receipt: Receipt, cost: Cost, chain_id: int) -> None:
         self._receipt = receipt

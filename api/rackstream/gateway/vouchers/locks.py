@@ -1,12 +1,12 @@
 """Locks parts of payers' balances for their channels, if the operator requires it.
 
-1. A customer signs a consent to a lock. The lock is queued if a simulation shows that the contract
-   accepts it. Only each channel's highest lock stays queued. The customer's request waits.
+1. A customer sends a signed lock with a request, and the request waits. The lock is queued if it
+   passes a simulation. The queue keeps only the highest lock of each channel.
 2. The gateway's account sends the queued locks to the contract, one at a time.
 3. Once a lock has enough confirmations, the waiting requests continue.
 
-The queue is not stored: a consent is not a debt, and after a restart the customer sends it again.
-Transactions that were already sent are still mined.
+The queue is kept only in memory. Losing a lock in a restart costs nothing, because the customer
+sends it again. Transactions that were already sent are still mined.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from rackstream.types import Address
 _log = structlog.get_logger(__name__)
 
 LOCK_SECONDS: Final = 60.0
-"""The time that a request waits for its lock. After that, the customer has to send it again."""
+"""How long a request waits for its lock. After that, the customer must repeat the request."""
 
 # Interval for checking a lock in progress.
 _POLL_SECONDS: Final = 0.3
@@ -38,7 +38,7 @@ _POLL_SECONDS: Final = 0.3
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ChannelLocks:
-    """Sends the transactions that lock payers' funds for this gateway. `run` is its loop."""
+    """Sends the transactions that lock payers' funds for this gateway, while `run` is running."""
 
     client: ChainClient
     payments: InferencePayments

@@ -34,9 +34,11 @@ class PageReceipt(Model):
     openapi_extra=_JSON_BODY,
 )
 async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
-    """Uploads one page of a large manifest: the GPUs under one Merkle tree node (at most 4,096) and
-    that node's `proof`. Send all nodes of one tree level, in any order, until `isStored` is
-    true."""
+    """Uploads one page of a large GPU manifest.
+
+    A page has the GPUs of one subtree of the manifest's Merkle tree (at most 4,096), and the
+    `proof` of that subtree. Send all subtrees of one depth, in any order, until `isStored` is true.
+    """
     reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
     return PageReceipt(is_stored=await reporter.manifests.put_page(ClusterId(cluster_id), body))
 
@@ -48,9 +50,11 @@ async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
     openapi_extra=_JSON_BODY,
 )
 async def post_difference(request: Request, cluster_id: ClusterIdPath) -> schemas.GpuSetReceipt:
-    """Uploads a manifest as changes to the manifest `base`, which the reporter must have. `gpus`
-    lists the added GPUs and `removed` the removed ids, at most 4,096 each. The new `root` must be
-    on chain."""
+    """Uploads a manifest as changes to the manifest `base`, which the reporter must already have.
+
+    `gpus` lists the added GPUs, and `removed` the ids of the removed GPUs. Each list has at most
+    4,096 entries. `root` is the Merkle root of the new manifest, and must already be on chain.
+    """
     reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
     root, gpus = await reporter.manifests.put_difference(ClusterId(cluster_id), body)
     return schemas.GpuSetReceipt(cluster_id=cluster_id, root=to_hex(root), gpus=gpus)

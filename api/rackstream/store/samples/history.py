@@ -1,8 +1,8 @@
 """Removes the batches of final hours that are archived or past the retention period.
 
-An epoch also reads the samples of the 300 s before it. Removing an epoch therefore keeps the
-batches that the next epoch still reads. Batches with samples before `since_ms` always stay: epochs
-before that time have no shards, and refer to their batches by id.
+Computing an epoch also needs the last 300 s of the previous epoch, so removing an epoch keeps those
+batches. Batches with samples before `since_ms` are never removed. Epochs before that time predate
+shards, and their reports refer to each batch by its id.
 """
 
 from __future__ import annotations
@@ -107,9 +107,9 @@ class HistoryStore:
     async def replace_by_file(
         self, cluster_id: ClusterId, file: ArchivedShard, removable: int
     ) -> None:
-        """Record an archive file, and delete its batches from the database. `removable` is their
-        sample count, taken before the file was written. Raises Conflict, and changes nothing, if
-        the count has changed since."""
+        """Record an archive file, and delete its batches from the database. `removable` is the
+        number of samples in those batches, counted before the file was written. If that number has
+        changed, raises Conflict and changes nothing."""
         values = self._values(cluster_id, file.epoch) | {"shard": file.shard}
         async with driver(self._database.writing()) as connection:
             await connection.execute(_LOCK_BLOCKS, values)

@@ -103,10 +103,10 @@ def second_telemetry(cluster_id: ClusterId, state: Path, anchor_ms: int) -> Tele
 
 
 async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
-    """Take the second cluster live: eight H100s with simulated chips, measured from `anchor_ms` on.
+    """Create the second cluster: eight H100s with simulated chips, measured from `anchor_ms` on.
 
-    One customer is a related party of the operator. The operator also pays in two days of outside
-    income.
+    One customer is declared a related party. The operator also pays the cluster two days of income
+    from outside the platform.
     """
     cluster_id, operator = await next_cluster_id(actors), dev_accounts.SECOND_OPERATOR
     gpus = second_telemetry(cluster_id, state, anchor_ms).gpus

@@ -1,9 +1,9 @@
 """Reads clusters and accounts from the contracts.
 
 1. `ChainReader.latest` finds the newest final block, at most once every `cache_ms`.
-2. The `BlockReader` of that block reads what a page or an answer needs, and nothing else. All
-   figures of a page are therefore from one block, and visitors share them.
-3. What never changes on chain is read once for all blocks: a cluster's share and its name.
+2. That block's `BlockReader` reads values on demand, and caches them for all visitors. All figures
+   on a page therefore come from the same block.
+3. A share token's address and name never change, so they are cached across blocks.
 
 Up to 32 calls are batched into one request (`chain.batches`). A cluster takes about ten calls. An
 account takes one call for each cluster in which it may hold shares (see `HeldClusters`).
@@ -65,7 +65,7 @@ _Result = TypeVar("_Result")
 @dataclass(frozen=True, slots=True)
 class ShareReading:
     """The state of a cluster's share token. `ends` has the end time and rate of each income stream.
-    End times are in stream time, which stops while nobody holds shares."""
+    These times are on a clock that stands still while nobody holds shares."""
 
     address: Address
     name: str
@@ -141,9 +141,8 @@ class ChainReader:
         return await self._latest.get()
 
     async def since(self, block: int) -> BlockReader:
-        """Return a reader that includes `block`, so that visitors see their own transaction at
-        once. It reads the newest final block if that is recent enough, and else the newest mined
-        block."""
+        """Return a reader at `block` or later, so that visitors see their own transaction at once.
+        If `block` is not final yet, the reader uses the newest mined block."""
         reading = await self.latest()
         # Another visitor may have started this read before `block` was mined.
         for _ in range(2):
@@ -215,7 +214,6 @@ class BlockReader:
         return ClusterId(cluster_id)
 
     async def cluster(self, cluster_id: int) -> ClusterReading:
-        """Read a cluster. Raises UnknownCluster."""
         return await self._cluster(self.known(cluster_id))
 
     async def clusters(self, after: int, limit: int) -> list[ClusterReading]:
@@ -373,13 +371,13 @@ async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
 
 
 def news_of_cluster(reading: ClusterReading) -> ClusterReading:
-    """Strip the values that change every second, so that readings can be compared for changes."""
+    """Remove the values that change every second, so that two readings differ only in real news."""
     share = reading.share and _news_of_share(reading.share)
     return replace(reading, income=replace(reading.income, operator_shortfall=0), share=share)
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """Strip income and GPU figures from a holding, so that readings can be compared for changes."""
+    """Reduce a holding to what is compared for changes: all but earned income and GPU figures."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

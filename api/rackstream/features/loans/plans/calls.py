@@ -1,4 +1,4 @@
-"""Builds the calls that a Vehicle makes once the cluster's offices have agreed to them."""
+"""Builds the calls that an offering's Vehicle contract makes once the cluster's offices consent."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: i
 def reserve_draw(
     platform: Platform, cluster_id: int, usd6: int, payee: Address, document: bytes
 ) -> VehicleCall:
-    """Build a call that pays from the reserve, without using up the trustee's yearly limit."""
+    """Build a payment from the reserve. It does not count towards the trustee's yearly limit."""
     _require_safeguards(platform, "the trustee draws any amount with `cluster draw-reserve`")
     return VehicleCall.to(platform.waterfall, "drawReserve", cluster_id, usd6, payee, document)
 
@@ -156,17 +156,17 @@ def _require_safeguards(platform: Platform, instead: str) -> None:
 
 
 async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:
-    """Build the call that lets a blocked loan take deposits and transfer vault shares again."""
+    """Build the call that unblocks a loan, so that lenders can deposit and transfer again."""
     facility = await facility_of(await vehicle_of(platform, cluster_id), rank)
     return await _loan_limit(platform, facility, 0)
 
 
 async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[VehicleCall]:
-    """If `call` replaces the supplier, build calls that block deposits to loans that still pay the
-    old supplier.
+    """If `call` replaces the supplier, build calls that block deposits to the cluster's loans.
 
-    Before contract release 0.4.0, a loan's payee cannot change. Loans with an active or scheduled
-    block are skipped, because another call would restart the notice period.
+    Before contract release 0.4.0, a loan would keep paying the old supplier, because its payee
+    cannot change. A block takes effect after a notice period. A loan whose block is already active
+    or scheduled is skipped, because a second call would restart that period.
     """
     if (payee := new_payee_of(call.data)) is None or await governance_of(vehicle):
         return []

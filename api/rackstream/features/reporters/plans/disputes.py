@@ -173,9 +173,9 @@ async def correct(
     changes: Mapping[str, int],
     blame: bool = False,
 ) -> Plan:
-    """Plan the ruling that corrects disputed figures. With `blame`, their signers are penalised.
+    """Plan the ruling that corrects disputed figures. `blame` penalises the reporters who signed.
 
-    Raises NotFound, or InvalidInput if nothing changes or a cluster cannot have such figures.
+    Raises NotFound. Raises InvalidInput if the new figures are unchanged or impossible.
     """
     dispute = await _require_dispute(platform, cluster_id, epoch)
     counted = with_changes(dispute.posted, changes)
@@ -205,10 +205,10 @@ async def expire(platform: Platform, sender: Address, cluster_id: int, epoch: in
 
 
 async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: int) -> Plan:
-    """Plan to collect the penalty from each signer of wrong figures that has not paid yet.
+    """Plan to collect the penalty from each reporter that signed wrong figures and has not paid.
 
-    The signatures come from the transaction that posted the report. Raises NotFound if another
-    contract posted it, because the transaction's calldata then does not contain them.
+    This needs their signatures, which are read from the calldata of the transaction that posted the
+    report. If the report was posted through another contract, they cannot be read: raises NotFound.
     """
     root = (await _require_dispute(platform, cluster_id, epoch)).root
     call = posted_reports.decode_call(
@@ -236,9 +236,11 @@ async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: 
 async def set_window(
     platform: Platform, admin: Address, seconds: int, *, allow_stale: bool = False
 ) -> Plan:
-    """Plan to set how long posted figures can be disputed. An old oracle counts this window towards
-    the figures' age, so a long window can make them stale. Raises Incoherent in that case, unless
-    `allow_stale` is set."""
+    """Plan to set how long posted figures can be disputed.
+
+    Before release 0.4.0, the oracle includes this window in the figures' age, so a long window
+    makes them stale. Such a window raises Incoherent, unless `allow_stale` is set.
+    """
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
             f"a window of {duration(seconds)} is above {duration(DISPUTE_WINDOW_SECONDS)}. This"

@@ -81,7 +81,7 @@ async def create(
 async def release(
     run: Run, cluster_id: int, owner: Address, amount: int | None, expired: Address | None
 ) -> None:
-    """Release shares that were pledged to you, or an expired pledge to another taker."""
+    """Release shares that were pledged to you. With --expired, release anybody's expired pledge."""
     from rackstream.features.shares import plans
 
     if expired is None:
