@@ -1,4 +1,4 @@
-"""Reads the text, JSON and TOML files that users write, as their editors save them.
+"""Reads the text, JSON and TOML files that users write, in any common encoding.
 
 Errors name the file and the cause. They never show the file's content, which may be a secret.
 """
@@ -40,10 +40,10 @@ _HINTS: Final = {
     re.compile(r",\s*+\}"): "remove the comma before }",
     re.compile(r"=[\s\[]*+(?:\{[^{}\n]*+\}[\s,]*+)*+\{[^{}\n]*+\n"): "write each { } on one line",
 }
-"""Usual causes of a syntax error, as they appear outside strings."""
+"""Patterns of common syntax mistakes, each with its remedy. Strings are not searched."""
 
 OnMistake = Callable[[InvalidInput], None]
-"""Called for each duplicate or unknown key. Commands refuse the file; services only warn."""
+"""Called for each duplicate or unknown key. It raises in commands, and only warns in services."""
 
 
 _Value = TypeVar("_Value")
@@ -63,7 +63,8 @@ class Problems:
 
     def check(self, function: Callable[..., _Value], *arguments: object) -> _Value | None:
         """Call `function` and return its result. On InvalidInput, record the problem and return
-        None. If an argument is None, an earlier check failed, so the call is skipped."""
+        None. An argument of None means that an earlier check failed, so the call is then
+        skipped."""
         if any(argument is None for argument in arguments):
             return None
         try:
@@ -73,7 +74,7 @@ class Problems:
             return None
 
     def raise_any(self, where: str) -> None:
-        """Raise the recorded problem, if any. For several, raise InvalidInput listing up to 100."""
+        """Raise a single problem as it is. Raise several as one InvalidInput, listing up to 100."""
         if len(self._found) == 1:
             raise self._found[0]
         if self._found:
@@ -148,7 +149,7 @@ def as_table(value: object, name: str, expected: str = "a table of fields") -> d
 
 
 def text_in(table: Mapping[str, Any], key: str, name: str | None = None) -> str:
-    """Read a non-blank string from a table. Raises Malformed for `name` (default: `key`)."""
+    """Read a non-blank string from a table. Raises Malformed, which calls the key `name`."""
     value = table.get(key)
     if not isinstance(value, str) or not value.strip():
         raise Malformed(name or key, value, "a text")
@@ -196,15 +197,15 @@ def _parse(
 def _is_too_deep(structure: str) -> bool:
     """Whether the text nests too deeply to parse safely.
 
-    `json` can overflow the stack, because Ethereum libraries raise the recursion limit. `tomllib`
-    needs quadratic memory for a long dotted key.
+    Ethereum libraries raise Python's recursion limit, so deep JSON can overflow the stack. In TOML,
+    a long dotted key is the risk: `tomllib` needs memory quadratic in its length.
     """
     depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
     return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
 
 
 def _check_values(path: Path, value: object, depth: int) -> None:
-    """Refuse values that parse, but cannot be printed or encoded."""
+    """Refuse parsed values that cannot be printed: lone surrogates, or too deep nesting."""
     if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
         raise _malformed(path, "whole characters, but a \\u escape is half of one")
     if isinstance(value, dict | list):

@@ -17,7 +17,7 @@ Epoch = NewType("Epoch", int)
 """An hour of Unix time: epoch e covers the seconds [3600 e, 3600 (e + 1))."""
 
 GpuId = NewType("GpuId", bytes)
-"""32 bytes: keccak256 of a GPU's UUID as UTF-8 (in a recorded trace, of a container's hash)."""
+"""The keccak256 hash of a GPU's UUID in UTF-8. In a recorded trace, a container's hash is used."""
 
 Address = NewType("Address", str)
 """An account on chain, as 0x and 40 hex digits with EIP-55 checksum. Equal accounts are therefore
@@ -52,21 +52,21 @@ LOCAL_CHAIN_ID: Final = 31337
 
 EPOCH_SECONDS: Final = 3_600
 SILENT_AFTER_SECONDS: Final = 600
-"""An agent that has sent nothing for longer counts as silent."""
+"""An agent counts as silent if it has sent nothing for longer than this."""
 
 GRACE_SECONDS: Final = 86_400
-"""An epoch's energy counts on chain only if it is reported within this time after its end."""
+"""An epoch's energy counts on chain only if it is reported this soon after the epoch ends."""
 
 LOOKBACK_SECONDS: Final = 300
 """Samples up to this long before an epoch affect the epoch's figures. The value equals the longest
 sampling interval that can be registered."""
 
 CLOSE_SECONDS: Final = 120
-"""Reporters wait this long after an epoch's end for agents that have not declared it complete."""
+"""After an epoch ends, reporters wait this long for agents to declare their samples complete."""
 
 DISPUTE_WINDOW_SECONDS: Final = 3_600
-"""The dispute window of new deployments. With contracts before release 0.4.0, it must stay below
-two hours, or figures go stale before the next ones are final."""
+"""The dispute window of new deployments. Contracts before release 0.4.0 need a window below two
+hours. With a longer one, their figures become stale before the next figures are final."""
 
 ROUND_SECONDS: Final = 60
 """The next reporter becomes the proposer after this time without a report."""
@@ -80,13 +80,13 @@ MAX_BATCH_SAMPLES: Final = 10_000
 MAX_BATCH_BYTES: Final = 2 * 1024 * 1024
 
 MAX_SPREAD_MS: Final = 50_000
-"""The longest time over which a reporter asks agents to spread their requests."""
+"""A reporter can ask agents to spread their requests over time, but over no more than this."""
 
 MAX_BULK_BATCHES: Final = 1_000
 MAX_BULK_BYTES: Final = 8 * 1024 * 1024
 """The maximum size of a request to `POST /v1/samples/bulk`."""
 MAX_GPUS: Final = 1_000_000
-"""The most GPUs in one cluster. The packed figures have room for an hour of 1,193,046 GPUs."""
+"""The most GPUs in one cluster. The packed hourly figures would overflow above 1,193,046 GPUs."""
 
 BPS: Final = 10_000
 """Basis points in 100 %."""

@@ -1,7 +1,7 @@
-"""A shard's hour as a Parquet file: a row for each batch, with its samples in a nested list.
+"""Stores one hour of a shard as a Parquet file. Each row is a batch with a list of its samples.
 
 A file has all batches that the reporter held for the hour and the 300 s before it. The column
-`is_used` marks those behind the reported root. docs/reporter.md lists the columns.
+`is_used` marks the batches that went into the report. docs/reporter.md lists the columns.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Finds expired pledges of shares whose income still goes to somebody else.
+"""Finds expired pledges of shares whose income still goes to somebody other than the owner.
 
-An expired pledge, and the assignment of its income, stay in force until the pledge is released.
-Anybody can release it.
+A pledge does not end by itself when it expires. The income stays assigned until the pledge is
+released, which anybody can do after the expiry.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ _NEVER: Final = 2**40 - 1
 
 @dataclass(frozen=True, slots=True)
 class ExpiredPledge:
-    """An expired pledge of `owner`'s shares to `taker`. `a_month_usd6` is the income that a release
-    would restore to the owner in 30 days, at the present rate."""
+    """An expired pledge of `owner`'s shares to `taker`. `a_month_usd6` is the income that the owner
+    misses in 30 days, at the present rate, if the pledge is not released."""
 
     share: Address
     owner: Address

@@ -28,8 +28,8 @@ from rackstream.proxies import proxy_url_for
 _PAYMENT_REQUIRED: Final = 402
 
 _MAX_ATTEMPTS: Final = 5
-"""A request usually succeeds at the second attempt, with the amount that the gateway asked for. It
-needs more attempts only if concurrent requests spend that amount first."""
+"""The most times that a request is sent. If its voucher is too low, the second attempt uses the
+amount that the gateway asked for. That fails only if concurrent requests spend the amount first."""
 
 _Flow = Generator[httpx.Request, httpx.Response, None]
 
@@ -42,12 +42,12 @@ class _Paying:
         self._channel = promises
 
     def pays_for(self, request: httpx.Request) -> bool:
-        """Whether to pay for a request: only for a POST to the gateway. Others pass unchanged."""
+        """Whether to pay for a request. Only POST requests to the gateway are paid for."""
         return request.method == "POST" and _origin(request.url) == _origin(self._url)
 
     def flow(self, request: httpx.Request) -> _Flow:
-        """Yield each request to send, and receive its response. Only the last response's body is
-        left unread."""
+        """A generator that yields each request to send, and is sent its response. The last response
+        goes to the user, so its body must stay unread."""
         channel = self._channel
         # OpenAI's client always sends a key, which may belong to another service.
         request.headers.pop("authorization", None)

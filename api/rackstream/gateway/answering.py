@@ -5,8 +5,8 @@
 3. The payment is accepted, and an amount is reserved.
 4. The request is served, and its actual cost is charged.
 
-While a streamed request waits, the gateway sends the headers and SSE comments, so that clients and
-proxies keep the connection. If the request then fails, the error is the stream's only event.
+If a streamed answer is slow to begin, the gateway sends the headers early, and then SSE comments to
+keep the connection open. A failure after that point is sent as the stream's only event.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ REGION_HEADER: Final = "Rackstream-Region"
 """The regions in which a request may be served, separated by commas."""
 
 IGNORED_TOOLS_HEADER: Final = "Rackstream-Ignored-Tools"
-"""The types of the offered tools that the model did not get, separated by commas."""
+"""Lists the types of the request's tools that were not passed to the model, comma-separated."""
 
 _MAX_REGIONS: Final = 32
 _MAX_HEADER_CHARS: Final = 500
@@ -170,8 +170,8 @@ async def _payment(
 ) -> RequestPayment:
     """Accept the request's payment, or reuse an earlier charge.
 
-    A retry is free if the process ended between charging and answering the first attempt. A retry
-    of a broken stream is charged, because the first charge covered only what was sent.
+    A retry is free if the gateway died after charging the first attempt and before answering it. A
+    retry of a broken stream is charged, because the first charge covered only what was sent.
     """
     receipt_id: bytes | None = None
     if claim is not None:
@@ -217,8 +217,8 @@ def _headers(
 
 
 class _PaidStream(StreamingResponse):
-    """A streamed response that is cut off after `seconds`. It closes the model server's stream even
-    if nothing was sent."""
+    """A streamed response that is cut off after `seconds`. It always closes the model server's
+    stream, even if the client never received any of it."""
 
     def __init__(
         self,

@@ -42,7 +42,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """Return the keystore of the key's pending replacement, or else that of the current key."""
+    """Return a key's keystore. If a replacement key is waiting, return its keystore instead."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 
@@ -58,7 +58,7 @@ def retire(folder: Path, name: str) -> None:
 
 
 def _move(source: Path, target: Path) -> None:
-    """Move a keystore so that it is never without its password."""
+    """Move a keystore and its password file, so that even a crash cannot separate them."""
     write_private(password_file_of(target), password_file_of(source).read_text(encoding="utf-8"))
     source.replace(target)
     password_file_of(source).unlink()

@@ -1,4 +1,4 @@
-"""The steps of `rackstream apply` for founders, reporters and operators of others' clusters.
+"""The steps of `rackstream apply` for a platform's founder, a reporter, or a hired operator.
 
 Each function sends its party's transactions, and returns instructions for whoever must act next.
 """
@@ -58,7 +58,8 @@ async def equip_admissions(run: Run, config: Config) -> list[str]:
 
 
 async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
-    """Ensure that the owner can pay the bond, using any test faucet. Raises InsufficientFunds."""
+    """Check that the owner can pay the bond, or raise InsufficientFunds. On a test platform, first
+    ask the faucet for missing dollars."""
     platform, owner = run.platform, run.address
     if await platform.stablecoin.balance_of(owner) >= bond_usd6:
         return
@@ -94,8 +95,8 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
 
 
 async def operator_steps(run: Run, config: Config) -> list[str]:
-    """Return instructions for the steps that remain until the operated cluster is live. Raises
-    WaitingForPlatform if the account is not its operator."""
+    """List what remains to be done until the cluster that the user operates is live. Raises
+    WaitingForPlatform if the user's account has not been appointed as its operator."""
     platform, gpus, manifest = run.platform, config.gpus, config.manifest.name
     cluster_id = gpus.cluster_id
     is_offered = await find_vehicle(platform, cluster_id) is not None
@@ -127,7 +128,7 @@ async def appointment(platform: Platform, cluster_id: int, account: str) -> str:
 
 
 async def has_gpus(platform: Platform, config: Config) -> bool:
-    """Whether the machine's GPUs are the cluster's registered or scheduled ones."""
+    """Whether this machine's GPU manifest matches the cluster's newest specification."""
     newest = await spec_changes.spec_at(platform, config.gpus.cluster_id, UINT32_MAX)
     return newest["gpuSetRoot"] == config.gpus.root
 

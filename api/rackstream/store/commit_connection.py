@@ -1,13 +1,12 @@
 """A connection for low-latency commits: one statement, one transaction, one round trip.
 
-A pooled connection needs several round trips: for the liveness check, BEGIN, each statement and
-COMMIT. On a busy machine each of them waits for the CPU.
+A pooled connection needs a round trip each for the liveness check, BEGIN, every statement and
+COMMIT. On a busy machine, every round trip adds a wait for the CPU.
 
-After a connection was lost, the server may still execute statements that were sent on it, at any
-later time. Each connection therefore acquires an advisory lock first, which the server releases
-only when it has finished with the connection. Until then, no new connection can write, and no
-reader can acquire the lock (`Database.settled`). The server ends a silent connection, so that the
-lock is not held for ever.
+After a connection is lost, the server may still execute its statements at any later time. To keep
+writes in order, each connection holds an advisory lock until the server ends its session. The next
+connection waits for that lock, and so do readers that must see all writes (`Database.settled`). The
+server ends a silent session, so the lock is not held for ever.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ class CommitConnection:
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
-        """Release the lock during the `with` block. Commits wait, since they would retake it."""
+        """Release the advisory lock for the `with` block. Commits wait until the block ends."""
         async with self._turn:
             await self._drop()
             yield

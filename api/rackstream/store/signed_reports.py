@@ -74,8 +74,8 @@ class SignedReportStore:
         return [_signed(row) for row in rows]
 
     async def repeated(self, limit: int) -> list[tuple[Address, list[SignedReport]]]:
-        """Find reporters that signed several reports in one round. Return each with those reports,
-        newest round first."""
+        """Find up to `limit` cases in which a reporter signed several reports in one round. Return
+        the reporter and the reports of each case, newest round first."""
         several = (
             select(*_ROUND)
             .group_by(*_ROUND)

@@ -19,7 +19,7 @@ class ClockTime:
 
     Attributes:
         seconds: The wall-clock time, in seconds since 1970 on that clock.
-        is_absolute: Whether that clock is in UTC, whatever the table's zone.
+        is_absolute: Whether `seconds` is already in UTC, so that the table's zone does not apply.
         is_repeat: Whether the row marks its time as the second occurrence of a repeated hour.
     """
 
@@ -43,8 +43,8 @@ def occurs_twice(seconds: int, zone: tzinfo) -> bool:
 def unix_seconds(times: Sequence[ClockTime], name: str, zone: tzinfo | None) -> list[int]:
     """Convert the wall-clock times of the column `name` to Unix seconds.
 
-    When clocks go back and a row does not say which of two equal times it means, the order of the
-    rows decides.
+    When clocks go back, one hour occurs twice. Unless a row says which of the two it means, this is
+    inferred from the order of the rows.
 
     Raises:
         TableRefused: A time has no zone, was skipped by the clocks, or occurs twice in rows that

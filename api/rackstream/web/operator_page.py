@@ -48,10 +48,10 @@ class OperatorTask:
 
 @dataclass(frozen=True, slots=True)
 class DueCalls:
-    """The simulated results of a cluster's routine calls.
+    """The results of simulating a cluster's routine calls.
 
-    They show the epochs to finalise, the holders' part of a distribution (None if it would fail),
-    and whether a new specification is due.
+    `final_epochs` is the number of epochs that can be finalised. `for_holders` is what a
+    distribution would give the holders, or None if the distribution would fail.
     """
 
     final_epochs: int
@@ -81,7 +81,7 @@ class DueCallReader:
         return DueCalls(final_epochs or 0, for_holders, applied is not None)
 
     async def _would_return(self, to: Address, data: bytes, block: int) -> int | None:
-        """Simulate a call. Returns its value, 0 if it has none, or None if it reverts."""
+        """Simulate a call, and return its result as an integer (0 if empty); None if it reverts."""
         try:
             # Set a sender so that the call is not batched: batched calls cannot change state.
             answer = await self._client.call(to, data, sender=ZERO_ADDRESS, block=block)

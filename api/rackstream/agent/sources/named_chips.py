@@ -1,4 +1,4 @@
-"""Appends each chip's device id (PDI) to its GPU's name, for meters that cannot read it."""
+"""Appends the chip's device id (PDI) to each GPU's name, if the meter cannot read that id."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from rackstream.domain.attestation.promise import split_name
 
 
 class NamedChips:
-    """Wraps a `Meter`, and replaces GPUs' UUIDs with their manifest names from `names`."""
+    """Wraps a `Meter`. Each GPU's UUID is replaced by the entry of `names` that extends it."""
 
     def __init__(self, meter: Meter, names: Iterable[str]) -> None:
         self._meter = meter

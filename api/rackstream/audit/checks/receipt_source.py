@@ -1,13 +1,13 @@
 """Reads published batches of receipts, and receipts that payers have kept.
 
-Batches come from gateways or a folder, and receipts from the folder. Its JSON files can have any
-name and subfolder. A file has one of these responses, or a list of them:
+Batches come from gateways or from a folder. Receipts come only from the folder. Every JSON file in
+the folder or its subfolders is read. Each must hold one of these responses, or a list of them:
 
     a batch      GET /v1/batches/{id} of a gateway
     a receipt    GET /v1/receipts/{id}; only the payer knows its id
     receipts     GET /v1/receipts with the payer's API key
 
-Nothing is trusted: roots are compared with the chain, signatures with the gateway's account.
+The audit checks each Merkle root against the chain, and each signature against the gateway's key.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class ReceiptSource:
         self._batches: dict[tuple[Address, Digest], PublishedBatch] = {}
         self.receipts: dict[Digest, KnownReceipt] = {}
         self.listed_until: dict[KeyChannel, int] = {}
-        """For each key with a complete list of receipts, the Unix second of the newest receipt."""
+        """The Unix time of each channel's newest receipt, if its list of receipts is complete."""
         self.faulty: list[FaultyReceipt] = []
 
     async def close(self) -> None:
@@ -74,8 +74,8 @@ class ReceiptSource:
     async def batch(self, gateway: Address, root: Digest) -> PublishedBatch:
         """Return a gateway's published batch with this Merkle root, from the files or the gateway.
 
-        Raises NotFound if it was not given and the gateway does not have it, InvalidInput if the
-        gateway's answer is not a batch.
+        Raises NotFound if neither has the batch. Raises InvalidInput if the gateway's answer is not
+        a batch.
         """
         known = self._batches.get((gateway, root))
         if known is not None:
@@ -107,8 +107,8 @@ class ReceiptSource:
         return response.raise_for_status()
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
-        """Query a gateway's address, and map it to `url` in `found`. `/readyz` returns the address
-        even if the gateway is not ready."""
+        """Ask the gateway at `url` for its account's address, and set `found[address]` to `url`.
+        `/readyz` returns that address even if the gateway is not ready."""
         try:
             ready = (await self._client.get(f"{url}/readyz")).json()
             found[parse_address(ready["gateway"], "gateway")] = url
@@ -118,14 +118,15 @@ class ReceiptSource:
             self._silent.append(f"{host_of(url)} is not a gateway")
 
     def add_batch(self, batch: PublishedBatch) -> None:
-        """Add a batch. Of a gateway's batches with the same root, keep the one that has leaves."""
+        """Add a batch. If two batches share a gateway and a root, keep the one with leaves."""
         key = batch.summary.gateway, batch.summary.root
         if batch.leaves or key not in self._batches:
             self._batches[key] = batch
 
     def add_folder(self, folder: Path) -> None:
-        """Add all JSON files in a folder. A receipt with a wrong signature is noted in `faulty`.
-        Raises InvalidInput if the folder is missing, or a file has other content."""
+        """Add all JSON files in a folder. Receipts with a wrong signature are listed in `faulty`.
+        Raises InvalidInput if the folder is missing, or a file holds neither batches nor
+        receipts."""
         if not folder.is_dir():
             raise Malformed("receipts", str(folder), "a folder")
         newest, complete = dict[KeyChannel, int](), set[KeyChannel]()

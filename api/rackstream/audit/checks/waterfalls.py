@@ -1,9 +1,9 @@
-"""Recomputes each distribution of the clusters' waterfalls from payments, reports and
-specifications on chain, and compares every line.
+"""Recomputes each distribution of a cluster's income, and compares every amount with the chain. The
+inputs are the payments, reports and specifications on chain.
 
-Only a lender's contract knows the amount due to it. Reading that amount at the distribution's block
-needs an archive node. Without such a node, the lenders' lines are listed as unchecked, and the
-other lines are checked using the amounts that the lenders received.
+The amount due to a lender must be read from the loan's contract at the distribution's block, which
+needs an archive node. Without one, the lenders' amounts are listed as unchecked. The other amounts
+are still checked, on the assumption that the lenders received the right amounts.
 """
 
 from __future__ import annotations
@@ -55,7 +55,8 @@ def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:
 
 @dataclass(slots=True)
 class _Cluster:
-    """A cluster's replayed waterfall. `tranches` has the loans' parts of the next distribution."""
+    """A cluster's replayed waterfall. `tranches` has each loan's amount in the next
+    distribution."""
 
     replay: WaterfallReplay
     last_epoch: Epoch | None
@@ -171,8 +172,8 @@ class WaterfallCheck:
     async def _dues(
         self, cluster: _Cluster, event: TimedEvent
     ) -> tuple[Mapping[Address, int], str]:
-        """Return the total due to each lender, and an error code if a query failed (else ""). After
-        a failed query, the amount that the lender received counts as its due."""
+        """Return the total due to each lender, and the error code of a failed query, or "". If a
+        lender's query fails, assume that the lender received exactly what was due."""
         dues: dict[Address, int] = {}
         missing = ""
         for tranche, assigned in cluster.replay.tranches_usd6.items():

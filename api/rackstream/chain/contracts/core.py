@@ -53,7 +53,7 @@ class ClusterRegistry(Contract):
     async def spec_at(
         self, cluster_id: int, epoch: int, *, block: At = "latest"
     ) -> tuple[ClusterSpec, int]:
-        """The specification in force in `epoch`, and its first epoch."""
+        """Return the specification in force in `epoch`, and the epoch in which it took effect."""
         spec, from_epoch = await self.read_all("specAt", cluster_id, epoch, block=block)
         return cluster_spec(spec), from_epoch
 
@@ -177,8 +177,8 @@ class ClusterShare(Contract):
         return StreamState(*await self.read("streamState", block=block))
 
     async def stream_ends(self, *, block: At = "latest") -> tuple[tuple[int, int], ...]:
-        """Return each active income stream's end and rate per second. The ends are in stream time,
-        which is Unix time unless the share supply was zero for a while."""
+        """Return the end time and the rate per second of each active income stream. The times are
+        on a clock that counts like Unix time, but stands still while no shares exist."""
         ends, rates = await self.read_all("streamEnds", block=block)
         return tuple(zip(ends, rates, strict=True))
 
@@ -218,7 +218,7 @@ class Waterfall(Contract):
         return WaterfallState(*await self.read("state", cluster_id, block=block))
 
     async def inflow_paused_until(self, *, block: At = "latest") -> int:
-        """The Unix second until which income is paused; in the past if it is not paused."""
+        """The Unix time until which incoming money is paused. A past time means no pause."""
         return int(await self.read("inflowPausedUntil", block=block))
 
     async def pays_available_only(self, cluster_id: int, *, block: At = "latest") -> bool | None:
@@ -234,8 +234,8 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """Return two totals of the operator's running cost. The first covers only final hours,
-        rounded down. The second adds the maximum cost of all later hours, rounded up."""
+        """Return a lower and an upper bound of the operator's total running cost. The lower bound
+        counts only final hours, rounded down. The upper adds the most that later hours can cost."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 

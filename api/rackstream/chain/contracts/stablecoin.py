@@ -41,7 +41,6 @@ class Stablecoin(Contract):
         return str(await self.read("name", block=block))
 
     async def version(self, *, block: At = "latest") -> str:
-        """Return the version string of the stablecoin's EIP-712 domain."""
         return str(await self.read("version", block=block))
 
     async def is_paused(self, *, block: At = "latest") -> bool:
@@ -64,9 +63,10 @@ class Stablecoin(Contract):
         """Whether the token has EIP-3009's `transferWithAuthorization` with the signature as bytes.
         USDC has it since version 2.2.
 
-        A proxy's code does not show its functions, and a fallback may accept any call. So this
-        calls both the function and a nonexistent one, with an expired authorisation. The two
-        responses differ only if the token has the function.
+        The token's code cannot show this if it is a proxy, and a fallback function may accept any
+        call. So this simulates two calls with an expired authorisation: one to this function, and
+        one to a function that cannot exist. The responses differ only if the token has the
+        function.
         """
         nobody = Authorization(ZERO_ADDRESS, ZERO_ADDRESS, 0, 0, 0, Digest(bytes(32)))
         calldata = self.encode_transfer_with_authorization(ExactPayment(nobody, bytes(65)))
@@ -110,8 +110,9 @@ class Stablecoin(Contract):
     def has_moved(self, logs: Sequence[Log], authorization: Authorization) -> bool:
         """Whether a successful transaction with these events executed the authorised transfer.
 
-        The stablecoin emits AuthorizationUsed immediately before Transfer. Both are required in
-        this order, so that one transfer counts for only one authorisation.
+        The event AuthorizationUsed must be followed directly by the matching Transfer, which is how
+        the stablecoin emits them. Otherwise one transfer could be counted for several
+        authorisations.
         """
         one = authorization
         used = "AuthorizationUsed", {"authorizer": one.payer, "nonce": bytes(one.nonce)}

@@ -31,7 +31,7 @@ verify_report = same("verify_report", commands.verify)
 @click.option("--leave", is_flag=True, help="Request the bond back. It stays at stake for 14 days.")
 @click.option("--withdraw", is_flag=True, help="Withdraw the bond after these 14 days.")
 async def bond(run: Run, add: int | None, leave: bool, withdraw: bool) -> None:
-    """Add to a reporter operator's bond or withdraw it. Without an option: show it."""
+    """Show the bond of a reporter's operator. With an option, add to the bond or withdraw it."""
     if (add is not None) + leave + withdraw > 1:
         raise click.UsageError("--add, --leave and --withdraw exclude each other")
     if add is not None:
@@ -63,9 +63,10 @@ async def set_reporters(
     allow_stale: bool,
     operators: tuple[Address, ...],
 ) -> None:
-    """Schedule the next set of reporters, or set the dispute window. Without an option: show both.
+    """Show or change the set of reporters and the dispute window.
 
-    OPERATORS are the accounts of registered operators, in the order in which they take turns.
+    OPERATORS schedules a new set. List the accounts of registered operators, in the order in which
+    their reporters take turns.
     """
     # Send plans instead of calling verbs, so that the set is shown once, after both changes.
     from rackstream.features.reporters.plans import disputes, reporters
@@ -103,7 +104,7 @@ async def set_reporters(
 )
 @click.option("--pay", type=Wallet(), help="Pay out this account's rewards and returned bonds.")
 async def challenge(run: Run, evidence: Path | None, pay: Address | None, **given: Any) -> None:
-    """Dispute posted figures, prove an equivocation, or pay out rewards."""
+    """Dispute posted figures, prove that a reporter signed conflicting reports, or pay rewards."""
     actions = given["statement"], given["refute"], evidence, pay
     if sum(action is not None for action in actions) != 1:
         raise click.UsageError(
@@ -140,7 +141,7 @@ async def settle_dispute(
     penalise: bool,
     **subject: int,
 ) -> None:
-    """Settle a dispute of posted figures, or collect penalties. Without an option: show it."""
+    """Show a dispute of posted figures. With an option, settle it or collect penalties."""
     if stand + (figures is not None) + lapse + penalise > 1:
         raise click.UsageError("--stand, --figures, --lapse and --penalise exclude each other")
     if blame and figures is None:

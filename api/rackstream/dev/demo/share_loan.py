@@ -1,9 +1,9 @@
 """The demo's loan against shares. The shares' income repays it before the demo ends.
 
-1. Once half of the hours are replayed, the lender offers a loan of three quarters of the income
-   that is already streaming to the collateral. That income is certain, whatever the later hours
-   bring. Without such income, the next hour is tried.
-2. The KYC provider attests the loan wallet, and the holder borrows.
+1. Halfway through the replay, the lender offers a loan. Its amount is three quarters of the income
+   that is already being streamed to the pledged shares, so it is certain to be repaid. If no income
+   is being streamed yet, the demo tries again an hour later.
+2. The KYC provider admits the loan wallet, which will hold the shares. The holder then borrows.
 3. The keeper collects the wallet's income at each step, and releases the shares once the loan is
    repaid.
 """
@@ -32,12 +32,12 @@ _CENT_USD6 = 10_000
 
 
 def lender_funds_usd6(share_price_usd6: int) -> int:
-    """Return the lender's maximum loan: half of the pledged shares' offering price."""
+    """Return the largest possible loan: half the pledged shares' value at the offering price."""
     return PLEDGED_SHARES * _limit_down(share_price_usd6)
 
 
 def principal_down(streaming_usd6: int, supply: int, share_price_usd6: int) -> int:
-    """Size the loan as 3/4 of the pledged shares' part of `streaming_usd6`, in whole cents."""
+    """Return the loan's amount: 3/4 of what the pledged shares will get from `streaming_usd6`."""
     certain = streaming_usd6 * PLEDGED_SHARES * SHARE // supply
     return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // _CENT_USD6 * _CENT_USD6
 

@@ -1,9 +1,9 @@
-"""Anvil with cheap checkpoints, which survive a crash of the node but not of this process.
+"""Anvil with cheap checkpoints. They survive a crash of Anvil, but not of this process.
 
 A full checkpoint writes the whole chain, so its cost grows with every block. Here only the first
 checkpoint is full. Later ones add the new blocks' times and transactions to a journal in memory.
-After a crash, a private second node replays the journal, which gives the same blocks, and writes a
-full checkpoint. The main node restarts from that checkpoint.
+After a crash, a temporary second Anvil replays the journal to rebuild the same blocks. It writes a
+full checkpoint, from which the main Anvil restarts.
 
 After the first checkpoint, change the state only by transactions: the journal records nothing else.
 """
@@ -18,7 +18,7 @@ from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, newest_bl
 from rackstream.kit.processes import ProcessFailure, free_ports
 
 _KEPT_STATES: Final = 128
-"""The number of recent blocks whose state is kept. Writing older states to disk would be slow."""
+"""Anvil keeps the state of only this many recent blocks. Saving older states would be slow."""
 
 
 @dataclass(frozen=True)

@@ -1,9 +1,9 @@
-"""Starts Rackstream's services by forking a process that has imported their code.
+"""Starts Rackstream's services by forking a process that has already imported their code.
 
-Imports take most of a service's start. This way they happen once for all services, while the chain
-is being set up. Each service is still a process of its own; `top` shows it by its name.
+Imports take most of a service's startup time. With forking they run only once, while the chain is
+being set up. Each service is still a separate process, which `top` shows under its own name.
 
-Only Linux forks. Elsewhere system libraries are not safe after a fork, and services start normally.
+This is done only on Linux. On other systems forking is unsafe, so services start normally.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ def _can_fork() -> bool:
 
 
 class Launcher:
-    """Starts services through a fork server. Enter it as early as possible, so that its imports
-    overlap with other work, and leave it only after the services have stopped."""
+    """A context manager that starts services through a fork server. Enter it early, so that the
+    server's imports overlap with other work. Leave it only after the services have stopped."""
 
     def __init__(self) -> None:
         self._server: subprocess.Popen[bytes] | None = None
@@ -129,7 +129,7 @@ class PythonProgram(Program):
 
 
 class _Forked:
-    """A child of the fork server. Its exit status is not known, and reads as 0."""
+    """A child of the fork server. Its real exit status is unavailable, so 0 is reported."""
 
     def __init__(self, pid: int) -> None:
         self.pid = pid

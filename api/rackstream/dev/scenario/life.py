@@ -1,10 +1,10 @@
-"""Runs a scenario month by month on the contracts, and compares them with the exact model.
+"""Runs a scenario month by month on the contracts, and checks them against an exact model.
 
 1. Install the GPUs, test them for a week, and pay out the loans.
 2. Post each day's hourly reports. On each payday customers pay, the income is distributed, and
-   everybody's money is compared with the model, to the unit.
-3. Act as trustee and lenders would: sweep cash while debt service coverage is too low, and auction
-   the GPUs after a default. The holders vote on an operator, a refinancing or a sale.
+   everybody's money is compared with the model, to 10⁻⁶ dollars.
+3. Play the trustee and the lenders: direct all income to the loans while debt coverage is too low,
+   and auction the GPUs after a default. The holders vote on an operator, a refinancing or a sale.
 4. Wait until the last income stream ends, pay everybody, and check all balances.
 5. Compare each month with the forecast in the investors' outlook.
 """
@@ -157,7 +157,7 @@ class Life:
 
     def _pass_days(self, days: int, month: int, replacement: Sequence[VehicleCall] = ()) -> None:
         """Advance by `days`, posting each day's reports at the end of that day. The last day's
-        reports stay queued for the caller's next block."""
+        reports are only queued, and go into the next block that the caller mines."""
         for day in range(days):
             if day:
                 self._mine()
@@ -254,8 +254,9 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """Check that the holders' vote blocks the sale. The check runs in each of the four months
-        for which the consent of sponsor and trustee stays valid."""
+        """Check that the sale fails without the holders' approval. Sponsor and trustee have
+        consented, and their consent lasts four months, so the check runs in each of those
+        months."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
@@ -290,7 +291,7 @@ class Life:
         self._refinanced_usd6 = self._model.refinance(self._now)
 
     def _decide_sweep(self, result: MonthResult) -> None:
-        """Start or end the cash sweep, depending on the month's debt service coverage."""
+        """Start or end the cash sweep. While debt coverage is too low, all income repays loans."""
         if not self._plan.coverage_bps or result.coverage_bps is None:
             return
         before = [loan.is_swept for loan in self._model.loans]
@@ -306,8 +307,8 @@ class Life:
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
         """Auction the GPUs once the most senior loan is in default.
 
-        Each bidder who can meet the floor bids, and the buyer bids last. On the next payday the
-        auction closes, or fails and reopens.
+        All bidders who can pay the minimum price bid, and the intended buyer bids last. On the next
+        payday the GPUs are sold. If the buyer's bid was too low, a new auction opens instead.
         """
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:
@@ -444,8 +445,8 @@ class Life:
     def _compare(
         self, month: int, income: int, streamed: Sequence[int], is_default: bool
     ) -> MonthResult:
-        """Compare the contracts with the model, and return the month's result. `streamed` has each
-        holder's income before this payday."""
+        """Compare the contracts with the model, and return the month's result. `streamed` is the
+        total that each holder should have earned before this payday."""
         offered, model, now = self._offered, self._model, self._now
         waterfall, plan = self._platform.waterfall, self._plan
         state, (_, assigned, _), *incomes = offered.chain.read(

@@ -31,7 +31,7 @@ from rackstream.errors import Incoherent, Malformed
 from rackstream.types import Address, Digest
 
 BATCH_ID_PATTERN: Final = "(?:x402-)?[1-9][0-9]{0,17}"
-"""A gateway numbers its batches of vouchers and those of x402 payments separately."""
+"""A batch id, such as `7` or `x402-7`. Voucher batches and x402 batches are numbered separately."""
 
 _BATCH_ID: Final = re.compile(rf"{BATCH_ID_PATTERN}\Z")
 _X402_PREFIX: Final = "x402-"
@@ -64,11 +64,11 @@ class BatchSummary:
     """A gateway's batch of collected payments, without the hashes of its receipts.
 
     Attributes:
-        root: The Merkle root on chain. A batch that only collects the unpaid rest of earlier
-            batches has no receipts, and repeats the root of an earlier batch.
+        root: The Merkle root of the receipts, as stored on chain. Some batches only collect money
+            left unpaid by earlier ones. They have no receipts, and reuse an earlier batch's root.
         tx_hash, block_number: The transaction with the root; None until it is mined.
         formed_at: The Unix second at which the gateway formed the batch.
-        is_final: Whether the transaction has enough confirmations. Then nothing here changes.
+        is_final: Whether the transaction has enough confirmations. A final batch never changes.
     """
 
     kind: BatchKind

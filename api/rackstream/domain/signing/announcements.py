@@ -32,8 +32,8 @@ _FIELDS: Final = (
 
 @dataclass(frozen=True)
 class Announcement:
-    """A signed announcement of a service's public URL. An announcement with a higher `number`
-    replaces it. Only gateways set `cluster_id`."""
+    """A signed announcement of a service's public URL. Of two announcements for the same service,
+    the one with the higher `number` applies. `cluster_id` is 0 except for gateways."""
 
     service: Service
     signer: Address

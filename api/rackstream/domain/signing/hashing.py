@@ -28,9 +28,7 @@ def keccak256_each(messages: Iterable[bytes]) -> Iterator[Digest]:
 
 
 def hash_leaf(encoded: bytes) -> Digest:
-    """Hash ABI-encoded data into a leaf of OpenZeppelin's standard Merkle tree.
-
-    It is hashed twice, so that an inner node (64 bytes, hashed once) cannot pass for a leaf.
-    """
+    """Hash ABI-encoded data into a leaf of OpenZeppelin's standard Merkle tree. A leaf is hashed
+    twice and an inner node once, so that nobody can present an inner node as a leaf."""
     digest: bytes = new_keccak(new_keccak(encoded).digest()).digest()
     return Digest(digest)

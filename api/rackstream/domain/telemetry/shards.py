@@ -1,4 +1,4 @@
-"""The inputs and results of closing a shard's epoch. `shard_close` computes it."""
+"""The input and result types of `shard_close`, which computes a shard's figures for an epoch."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.types import Digest
 
 PERIOD_MS: Final = 300_000
-"""The length of the period that one block, or one stored sum, covers."""
+"""The time that one block of samples covers. Sums are stored for periods of the same length."""
 
 PERIODS: Final = 12
 
@@ -35,7 +35,7 @@ class Block(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class StoredBatches:
     """Batches in their two stored forms: compressed `blocks`, and concatenated `packed` batches.
-    They may include duplicates, and samples of other times and GPUs."""
+    They may include duplicates, and samples from outside the requested hour or shard."""
 
     blocks: Sequence[Block] = ()
     packed: bytes = b""
@@ -43,8 +43,8 @@ class StoredBatches:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """Selects batches and proofs. A batch is selected if its sample root is in `roots`, a proof if
-    its id is in `proof_ids`. Both are also selected if they arrived before `received_before_ms`."""
+    """Selects the batches whose sample root is in `roots`, and the proofs whose id is in
+    `proof_ids`. It also selects every batch and proof that arrived before `received_before_ms`."""
 
     roots: bytes
     received_before_ms: int = 0
@@ -56,12 +56,12 @@ class ClosedShard:
     """The figures and Merkle root computed for one shard (a group of nodes) in one epoch.
 
     Attributes:
-        root: The root of its tree (see `sample_tree`); zero without samples.
+        root: The Merkle root of the shard's samples (see `sample_tree`); zero if there are none.
         periods: The sums for each five-minute period. They add up to the epoch's sums.
-        node_roots: The roots of its nodes that have samples, concatenated.
+        node_roots: The Merkle root of each GPU node that has samples, concatenated.
         batch_roots: The sample roots of the used batches, concatenated. Selecting the same batches
             (see `Selection`) reproduces this result, even after more batches have arrived.
-        block_ids: Stored blocks whose batches were all used. `batch_roots` omits those batches.
+        block_ids: Stored blocks that were used in full. Their batches are not in `batch_roots`.
         available_ms: Each GPU's available time as a little-endian uint32, in the roster's order.
         proof_ids: In an attested cluster, the proofs that decided which GPUs count, concatenated.
     """

@@ -1,8 +1,8 @@
 """XID errors that take a GPU out of service until it is reset or replaced.
 
-Sources: NVIDIA, "XID Errors", recommended actions, and the XIDs that DCGM's health checks report as
-failures. DCGM also reports 94, a contained memory error. It ends one application, and the GPU
-continues to work, so it is not downtime.
+The lists follow the recommended actions in NVIDIA's "XID Errors", and the failures that DCGM's
+health checks report. XID 94, a contained memory error, is left out although DCGM reports it. That
+error ends one application but the GPU keeps working, so it is not downtime.
 """
 
 from __future__ import annotations
@@ -10,9 +10,8 @@ from __future__ import annotations
 from typing import Final
 
 DRAINING_XIDS_1: Final = frozenset({48, 64, 74, 79})
-"""Version 1 of the rules: double-bit ECC error, failed row remapping or page retirement, NVLink
-error, fallen off the bus.
-"""
+"""The XIDs that are downtime in version 1 of the rules: double-bit ECC error, failed row remapping
+or page retirement, NVLink error, and GPU fallen off the bus."""
 
 DRAINING_XIDS_2: Final = DRAINING_XIDS_1 | {95, 119, 120, 140}
 """Version 2 adds: uncontained memory error, no response from the GPU's system processor (GSP), GSP
@@ -32,10 +31,10 @@ DRAINING_XIDS_4: Final = DRAINING_XIDS_2 | {RESET_NEEDED, SLOWED, NVLINK_LOST}
 
 
 def graver_xid(earlier: int, later: int) -> int:
-    """The more serious of two errors, since a sample holds only one. On a tie, the later.
+    """Choose the more serious of two XIDs, since a sample holds only one. A tie returns `later`.
 
-    An error that is downtime under all versions of the rules outranks one that is downtime only
-    under a later version. 0 means no error.
+    An XID that every version of the rules counts as downtime is more serious than one that only
+    newer versions count. 0 means no error.
     """
     return earlier if _gravity(earlier) > _gravity(later) else later
 

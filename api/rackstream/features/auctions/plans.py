@@ -114,7 +114,7 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 def low_bid(sale: Sale) -> str | None:
-    """Return a reason not to close the auction if its bid is far below book value, else None."""
+    """If the leading bid is far below book value, return that as a reason not to close yet."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
         book = dollars(appraisal.book_usd6)
         return f"the bid is below {dollars(appraisal.fair_usd6)}, and the book value is {book}"
@@ -122,7 +122,7 @@ def low_bid(sale: Sale) -> str | None:
 
 
 async def pause(platform: Platform) -> str | None:
-    """Return a reason to delay closing auctions: income is paused, or was in the last day."""
+    """If income is paused, or was in the last day, return that as a reason not to close yet."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
     reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
     return reason if await platform.now() < until else None
@@ -153,7 +153,7 @@ def withdrawal(sale: Sale, bidder: Address) -> Step:
 
 
 async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) -> Step | None:
-    """Return a stablecoin approval for the bid amount minus the bidder's refundable balance."""
+    """Return an approval for the part of a bid that the bidder's unclaimed refunds do not cover."""
     missing = usd6 - sale.refundable_usd6.get(bidder, 0)
     return await platform.approval(bidder, sale.auction, missing) if missing > 0 else None
 

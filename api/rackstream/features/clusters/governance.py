@@ -1,6 +1,6 @@
-"""Typed calls of the contracts through which holders vote and a cluster is sold.
+"""Typed clients of the contracts for holders' votes and for selling a cluster.
 
-They came with release 0.4.0. `governance_of` returns None for the Vehicle of an earlier release.
+These contracts exist since release 0.4.0. For an older cluster, `governance_of` returns None.
 """
 
 from __future__ import annotations
@@ -60,8 +60,8 @@ class Exclusion(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Lot:
-    """A running auction and its leading bid (IAuction.Lot). `facility` is the defaulted loan that
-    forced the auction, or None for a sale by consent."""
+    """A running auction and its leading bid (IAuction.Lot). If a default forced the auction,
+    `facility` is that loan. It is None if the sale is voluntary."""
 
     bidder: Address
     ends_at: int
@@ -138,7 +138,7 @@ class Governance:
 
 
 async def governance_of(vehicle: Contract, *, block: At = "latest") -> Governance | None:
-    """A Vehicle's Covenants, Auction and governor; None if its release has none."""
+    """Find a Vehicle's contracts for proposals, auctions and votes; None before release 0.4.0."""
     try:
         governor, covenants, auction = await asyncio.gather(
             *(vehicle.read(name, block=block) for name in ("governor", "covenants", "auction"))

@@ -1,7 +1,7 @@
 """Forecasts a share's return if rents stay flat, or fall by 10 % or 20 % a year.
 
-This module has the wording for all outlooks, and builds those of clusters that do not exist yet.
-`features/outlooks` builds the others.
+This forecast is called an outlook. The module builds outlooks for planned clusters, and has the
+texts of all outlooks. `features/outlooks` builds outlooks for existing clusters.
 """
 
 from __future__ import annotations
@@ -51,18 +51,18 @@ _DOCUMENT: Final = re.compile(
 )
 
 _case: Final = lru_cache(maxsize=256)(Case)
-"""Caches cases, so that all visitors share their computed figures."""
+"""Creates a `Case`, with a cache, so that its figures are computed once for all visitors."""
 
 
 @dataclass(frozen=True)
 class Forecast:
-    """The expected price of a GPU-hour, and the fraction of hours sold. Sold hours are assumed to
-    draw maximum power."""
+    """The expected price of a GPU-hour, and the fraction of hours sold. The forecast assumes that a
+    GPU draws its maximum power in every sold hour."""
 
     price_usd6: int = UNIT
     utilisation_bps: int = DEFAULT_UTILISATION_BPS
     is_stated: bool = False
-    """Whether the price is the issuer's, and not a default for the GPU model."""
+    """True if the issuer stated the price; false if it is the default for the GPU model."""
 
     @property
     def document(self) -> bytes:
@@ -232,10 +232,10 @@ def offered_outlook(
     loans: Sequence[LoanLimits],
     forecast: Forecast | None,
 ) -> Outlook:
-    """Compute an offering's outlook. `sold` is the minimum and maximum number of whole shares.
+    """Compute an offering's outlook. `sold` has the fewest and most whole shares that can be sold.
 
-    It assumes that the cluster borrows as much as the terms allow, and sells shares for the rest of
-    the hardware's price.
+    The outlook assumes that the cluster borrows as much as the terms allow, and that shares pay for
+    the rest of the hardware.
     """
     loans = [loan for loan in loans if not loan.is_spare]
     equity = spec.price_paid_usd6 - sum(loan.principal_usd6 for loan in loans)

@@ -20,8 +20,8 @@ def line(key: str, value: object, comment: str = "") -> str:
 def cluster_lines(
     model: GpuModel, count: int, *, name: str, manifest: str | None, section: str = ""
 ) -> list[str]:
-    """Generate the TOML lines for a cluster's share, specification and forecast. `section` nests
-    the lines in a table of a larger file. Without a `manifest`, the lines give a GPU count."""
+    """Generate the TOML lines for a cluster's share, specification and forecast. If `section` is
+    set, they go into a table of that name. Without a `manifest`, they include `gpuCount`."""
     prefix, dollars = f"{section}." if section else "", model.dollars * count
     rent_usd6 = model.rent_cents * 10_000
     return [

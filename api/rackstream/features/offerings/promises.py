@@ -1,7 +1,7 @@
 """The ten promises of a cluster's contracts, their safeguards, and the risks of older releases.
 
-Commands, pages, wallet confirmations and the REST API all show these sentences. A test compares
-docs/promises.md with them, and `PromisesInvariants` checks each in the contracts.
+Commands, pages, wallet confirmations and the REST API all show these sentences. One test compares
+them with docs/promises.md. `PromisesInvariants` tests that the contracts keep each promise.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Promises(NamedTuple):
 
 class Promise(NamedTuple):
     """One guarantee of the contracts, as text for users. `without` describes the risk in a release
-    that lacks the guarantee. If set, `older` replaces that text for releases before 0.4.0."""
+    that lacks the guarantee. If the risk differs before release 0.4.0, `older` describes that."""
 
     parties: str
     title: str
@@ -162,8 +162,8 @@ SAFEGUARDS: Final = (
         " this cluster’s offices recover it.",
     ),
 )
-"""Safeguards that keep officers from bypassing the promises. Here `without` describes the risk in
-releases before 0.6.0."""
+"""Rules that keep officers from bypassing the promises. They came with release 0.6.0, so their
+`without` describes the risk in all earlier releases."""
 
 _FALSE_RECOVERY: Final = (
     "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"
@@ -182,7 +182,7 @@ NOT_PROMISED: Final = {
     " operator and reporters can make good GPUs fail their test. Until the cluster is live, a vote"
     f" can replace you. {_FALSE_RECOVERY}",
 }
-"""The main risks that no promise covers, by party, the largest first. SECURITY.md has all."""
+"""Each party's main risks that no promise covers, the largest first. SECURITY.md lists all."""
 
 _SPARE_RISK: Final = (
     "Sponsor and trustee can use the spare facility for hardware, without a vote. That adds to the"
@@ -196,8 +196,8 @@ _LOST_WALLET: Final = 10
 
 @dataclass(frozen=True)
 class Figures:
-    """The cluster's numbers that are quoted in the text of its promises. The two flags depend on
-    the release of the platform's contracts."""
+    """The cluster's numbers that are quoted in the text of its promises. `pays_lost_wallets` and
+    `has_safeguards` describe the platform's contracts, and depend on their release."""
 
     hardware_usd6: int
     max_tariff: int

@@ -49,7 +49,7 @@ routes: Final = Routes(
 
 @dataclass(frozen=True)
 class OutlookSection:
-    """The outlook under a visitor's assumptions. Invalid input is ignored and sets `error`."""
+    """An outlook with a visitor's assumptions. If those are invalid, `error` says why."""
 
     found: Prospects
     outlook: Outlook
@@ -61,7 +61,7 @@ class OutlookSection:
 async def outlook_section(
     request: Request, reading: BlockReader, cluster_id: int
 ) -> OutlookSection | None:
-    """Build a page's outlook section from the visitor's query. None while payments are loading."""
+    """Build a page's outlook from the query string. None until the cluster's payments are read."""
     found = await site_of(request).get(OutlookReader).find(reading, reading.known(cluster_id))
     if found is None:
         return None

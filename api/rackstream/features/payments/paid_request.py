@@ -1,7 +1,7 @@
 """Builds the page that shows where the payment for one inference request went.
 
-Receipt and model statement are signed, so their source need not be trusted. The trace is the same
-as in `GET /v1/receipts/{id}/trace` (`audit/payment_tracer.py`).
+The receipt and the model owner's statement are signed, so it does not matter who supplies them.
+`audit/payment_tracer.py` computes the trace, as it does for `GET /v1/receipts/{id}/trace`.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class PaidRequest:
 
     @property
     def listed(self) -> tuple[list[Part], list[Part]]:
-        """The payment's parts in two lists: those to show singly, and small holders to sum up."""
+        """Split the payment's parts into those with a row each, and the smallest holders' parts."""
         holders = [part for part in self.trace.parts if part.place is Place.HOLDER]
         holders.sort(key=lambda part: (self.is_visitors(part), part.amount), reverse=True)
         others = [part for part in self.trace.parts if part.place is not Place.HOLDER]

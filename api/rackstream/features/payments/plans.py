@@ -108,8 +108,8 @@ async def authorise(
 async def open_session(
     platform: Platform, sender: Address, key: Address, gateway: Address, limit_usd6: int, until: int
 ) -> Plan:
-    """Plan the next step of opening a session: top up the balance if it is below the limit, and
-    otherwise authorise the key."""
+    """Plan the next step of opening a session. If the sender's balance is below `limit_usd6`, that
+    step is a deposit. Otherwise it authorises the key."""
     session = await authorise(platform, sender, key, gateway, limit_usd6, until)
     account = await platform.get(InferencePayments).account(sender)
     missing_usd6 = limit_usd6 + account.requested_usd6 - account.balance_usd6
@@ -120,8 +120,8 @@ async def open_session(
 
 
 async def revoke(platform: Platform, sender: Address, key: Address, gateway: Address) -> Plan:
-    """Plan to revoke a session key. A key that is not on chain is accepted too, because revoking it
-    voids signed authorisations that nobody has submitted yet."""
+    """Plan to revoke a session key, even one that is not authorised on chain. Revoking such a key
+    is useful, because it voids any signed authorisation that has not been submitted yet."""
     payments = platform.get(InferencePayments)
     channel = await payments.channel(sender, key, gateway)
     terms = []
@@ -226,8 +226,8 @@ async def draft_statement(
 ) -> ModelStatement:
     """Build a model owner's statement from the JSON that the owner wrote.
 
-    Name, owner, time and the registered hash of the weights are filled in. Without `files`, the
-    weights are taken to be a single file with that hash. Raises InvalidInput or NotFound.
+    Adds the name, the owner, the time, and the weights' hash from the chain. If the JSON lists no
+    `files`, the weights count as one file with that hash. Raises InvalidInput or NotFound.
     """
     if not isinstance(content, Mapping):
         raise Malformed("statement", content, "an object")

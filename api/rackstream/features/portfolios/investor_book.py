@@ -20,13 +20,13 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""With more contracts than this, their events are not added to the client's shared event cache
-(`client.follow`), which has limited room."""
+"""The most contracts for which `client.follow` is called. That call adds their events to the
+client's shared cache, which has limited room."""
 
 _Events = tuple[DecodedEvent, ...]
 
 _Lenders = Groups[Address, Address, _Events]
-"""Maps each account to the loans in which it ever held a part, and to its deposits there."""
+"""Maps each account to every loan in which it ever held vault shares, with its deposit events."""
 
 _Bidders = Groups[Address, Address, None]
 """Maps each account to the Auction contracts in which it ever bid."""
@@ -53,15 +53,15 @@ class _Contracts(NamedTuple):
 
 @dataclass(frozen=True)
 class _Subscribers:
-    """An index of each subscriber's events by cluster, and of each cluster's loans and Auction. A
-    cluster is added only at its first subscription. By then the registrar has checked it."""
+    """Indexes each subscriber's events by cluster, and each cluster's loan and auction contracts. A
+    cluster is added only at its first subscription, so the registrar has already vetted it."""
 
     clusters: Groups[Address, ClusterId, _Events] = field(default_factory=Groups)
     contracts: dict[ClusterId, _Contracts] = field(default_factory=dict)
 
 
 class _EventsOfMany(FollowedEvents):
-    """Follows the events of `contracts` with one ABI. Add each contract before its first event."""
+    """Follows events of many contracts that share an ABI. Add each before its first event."""
 
     def __init__(self, offering: Offering, abi: str, names: Sequence[str], start: int) -> None:
         super().__init__(offering, names, start)
@@ -135,7 +135,8 @@ class InvestorBook:
         return book
 
     async def _contracts(self, cluster_id: ClusterId) -> _Contracts:
-        """Read the addresses of a cluster's loans and Auction. A broken Vehicle yields none."""
+        """Read the addresses of a cluster's loans and auction. Empty if the Vehicle's calls
+        fail."""
         totals = await self._offering.totals_of(cluster_id)
         vehicle = Vehicle(self._offering.client, totals.vehicle)
         try:

@@ -56,8 +56,8 @@ _HUNDREDTHS: Final = frozenset(
     {"c", "ct", "cts", "gbx", "cent", "cents", "¢", "p", "öre", "øre", "ore", "rp"}
 )
 _CURRENCY: Final = re.compile(r"[A-Z]{3}|[Ee]ur|[€£¥\udc80\udca3]")
-"""Matches a currency. Codes must be in capitals, since GBp means pence and USc means cents. The
-surrogates are € and £ in Windows' code page."""
+"""Matches a currency. Codes must be in capitals, since GBp means pence and USc means cents.
+`\\udc80` and `\\udca3` are what € and £ become when a Windows-1252 file is read as UTF-8."""
 
 _SIGNS: Final = (("eur", "€", "\udc80"), ("gbp", "£", "\udca3"), ("usd", "us$", "$"))
 _NO_DOLLARS: Final = (*_SIGNS[0], *_SIGNS[1], "chf", "czk", "dkk", "nok", "pln", "sek")
@@ -117,7 +117,8 @@ class PriceUnit:
         return next((signs for signs in _SIGNS if self.money in signs), (self.money,))
 
     def contradicts(self, text: str) -> bool:
-        """Whether `text` names a different unit or currency. "$" and cents fit many currencies."""
+        """Whether `text` names a different unit or currency. A plain "$" agrees with any dollar
+        currency, and "ct" with the cents of any currency."""
         stated, named = PriceUnit.find(text), _moneys(text)
         if stated and stated.scale != self.scale:
             return True
@@ -140,7 +141,7 @@ class PriceUnit:
 
 
 def _moneys(text: str) -> set[str]:
-    """Return the currency of the text's unit, or else any that it mentions (`SpotPriceDKK`)."""
+    """Find the currencies in a text, such as `SpotPriceDKK`. A price unit takes precedence."""
     if unit := PriceUnit.find(text):
         return {unit.money}
     words = {word.casefold() for word in _MONEY.findall(text) if word != "CT"}  # Connecticut

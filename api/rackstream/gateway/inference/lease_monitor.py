@@ -28,7 +28,7 @@ _POLL_SECONDS: Final = 15.0
 
 
 class LeaseMonitor:
-    """Keeps `is_leased` of the fleet's servers up to date. `run` is its loop."""
+    """While `run` is running, keeps the flag `is_leased` of each fleet server up to date."""
 
     def __init__(self, fleet: Fleet, client: ChainClient, deployment: Deployment) -> None:
         self._fleet = fleet
@@ -37,7 +37,8 @@ class LeaseMonitor:
         self._book = LeaseBook()
         self._gpu_counts: dict[ClusterId, int] = {}
         self.uncertain: list[ClusterId] = []
-        """Partly leased clusters with a server whose GPUs the fleet file does not list."""
+        """Partly leased clusters with a server that may be using leased GPUs. This is unknown
+        because the fleet file does not list that server's GPUs."""
 
     async def run(self, clock: Clock) -> None:
         while True:
@@ -48,7 +49,7 @@ class LeaseMonitor:
                 _log.warning("polling of leases is delayed", reason=error.message)
 
     async def refresh(self, now: int) -> None:
-        """Read the leases. If that raises Unavailable or ChainError, known leases still apply."""
+        """Read the leases. On Unavailable or ChainError, the leases read earlier stay in force."""
         try:
             book = await self._reader.book()
             leased = {lease.cluster_id for lease in book.unsettled()}

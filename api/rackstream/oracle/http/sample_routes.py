@@ -34,7 +34,7 @@ class Receiver(Protocol):
 
 _BATCH_SCHEMA = BATCH_ADAPTER.json_schema(ref_template="#/components/schemas/{model}")
 BATCH_DEFINITIONS: Final[dict[str, Any]] = _BATCH_SCHEMA.pop("$defs", {})
-"""Schemas to which the batch's schema refers, for the components of the OpenAPI document."""
+"""The schemas that the batch's schema refers to. They become OpenAPI components."""
 
 
 @samples.post(
@@ -65,8 +65,8 @@ BATCH_DEFINITIONS: Final[dict[str, Any]] = _BATCH_SCHEMA.pop("$defs", {})
     ),
 )
 async def post_samples(request: Request) -> Response:
-    """The reporter answers after it has stored the batch durably. It answers a repeated batch in
-    the same way.
+    """The reporter answers after it has stored the batch durably. Sending the same batch again is
+    safe, and gets the same answer.
 
     At most 2 MiB and 10,000 samples. The signature is EIP-712, in the domain ("Rackstream Agent",
     "1", chain id, MetricsOracle): `SampleBatch(uint32 clusterId,address agent,uint64
@@ -105,8 +105,8 @@ async def post_bulk(request: Request) -> Response:
     """Send one batch per line, at most 1,000 batches and 8 MiB. Each batch is handled as in `POST
     /v1/samples`, so a bad one does not affect the others.
 
-    The answer has one line per batch, in the same order: the receipt or the problem, with the
-    `status` that the batch alone would get.
+    The answer has one line per batch, in the same order. Each line is a receipt or an error. Its
+    `status` is the HTTP status that the batch would get if it were sent alone.
     """
     lines = [
         {"status": 200, **responses.receipt(outcome)}

@@ -1,4 +1,4 @@
-"""Signs reports and makes sure that this reporter never equivocates."""
+"""Signs reports, and ensures that this reporter never signs conflicting reports in one round."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ from rackstream.types import EPOCH_SECONDS, ROUND_SECONDS, ClusterId, Epoch, Sig
 class ReportSigner:
     """Signs at most one report for each cluster, epoch and round.
 
-    1. Store a promise to sign the report, and close its epoch to new samples. This happens before
-       the signer is called, because a remote signer may sign even if its answer is lost.
+    1. Record a *promise* to sign this report, and stop accepting samples for its epoch. The record
+       comes first, because a remote signer may produce a signature whose answer is then lost.
     2. Sign, and store the signature before returning it.
 
     A database restored from a backup may lack promises; `abstain` handles that case.
 
-    In a later round this reporter may sign a different report: otherwise a proposer that crashed
-    would block the epoch forever. The chain counts the report that is posted first.
+    In a later round, this reporter may sign a different report. Otherwise a proposer that crashed
+    would block the epoch forever. If several reports get a quorum, the first one posted counts.
 
     `domain` comes from `oracle_domain`.
     """
@@ -49,8 +49,9 @@ class ReportSigner:
         """After a database restore, pause signing for the epochs that ended by `forgotten_at`. The
         reporter may have lost the record of a signature, and must not sign twice in one round.
 
-        The pause lasts an hour, so that the other reporters can post those reports. If they need
-        this reporter for a quorum, it lasts only two rounds. Signing resumes in the next round.
+        The pause lasts an hour, so that the other reporters can post those reports. If a quorum
+        needs this reporter, it lasts only two rounds. Signing resumes with the first round after
+        the pause.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at
@@ -93,7 +94,7 @@ class ReportSigner:
     async def promised_in(
         self, reporter_set_id: int, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> Proposal | None:
-        """Find a proposal with any of these clusters that this reporter chose in this round."""
+        """Find the proposal for any of these clusters that this reporter promised in this round."""
         for promise in await self.store.promised(reporter_set_id, epoch):
             if promise.round == round_:
                 proposal = restore(reporter_set_id, epoch, round_, promise.content)
@@ -107,10 +108,10 @@ class ReportSigner:
     async def restore_closed(
         self, reporter_set_id: int, next_epochs: dict[ClusterId, Epoch]
     ) -> None:
-        """After a restart, close again the epochs for which this reporter committed to a report, so
-        that they accept no new samples.
+        """After a restart, stop accepting samples for epochs whose report this reporter promised.
 
-        This includes reports for the previous reporter set, which the chain still accepts.
+        Promises made in the previous reporter set count too, because the chain still accepts its
+        reports.
         """
         for epoch in set(next_epochs.values()):
             for set_id in (reporter_set_id - 1, reporter_set_id):

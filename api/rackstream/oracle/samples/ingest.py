@@ -2,26 +2,27 @@
 
 A batch from an agent is validated in this order:
 
-1. It has at most 2 MiB, 10,000 samples and 48 hours, and all fields are in range.
+1. It has at most 2 MiB and 10,000 samples, spans at most 48 hours, and all fields are in range.
 2. The agent that it names signed it.
 3. If the same batch is already stored, the answer is the same as before. A different batch with the
    same sequence number is rejected.
 4. Its samples and `throughMs` are at most 60 s ahead of the clock.
 5. Its last sample is in an open epoch: one that is not on chain, that this reporter has not signed,
-   and that the agent has not declared complete. Samples from before the cluster's first epoch are
-   not needed.
+   and that the agent has not declared complete. A batch that ends before the cluster's first epoch
+   is rejected.
 6. The agent is registered on chain for every GPU in the batch. For an empty batch, the agent must
    have at least one registered GPU, in the batch's hour or now.
 7. The agent has not sent far more in this epoch than its GPUs can produce.
 
 A batch from a peer reporter gets only checks 1, 2 and 6; the peer ran the others earlier. Two
-different batches with one sequence number can therefore both be stored. Of two conflicting samples,
-the one with the smaller leaf hash counts, so that all reporters compute with the same samples.
+different batches with one sequence number can therefore both be stored. If their samples conflict,
+every reporter uses the sample with the smaller leaf hash, so that all compute the same figures.
 
-For a large request, `workers` run checks 1 and 2. They use separate processes once a large cluster
-has sent batches. Batches that arrive during a commit go into the next commit. All state is in the
-database, so several processes can accept batches. If too many batches wait, or too many of one
-agent, further ones are answered with Overloaded, and their agents send them again.
+Batches that arrive during a commit wait for the next commit. If too many wait, in total or from one
+agent, further batches get Overloaded, and their agents send them again.
+
+Large requests run checks 1 and 2 in `workers`, which use extra processes for large clusters. All
+state is in the database, so several processes can accept batches.
 """
 
 from __future__ import annotations
@@ -49,10 +50,10 @@ from rackstream.store.samples.commits import AgentKey, AgentState, Commit, Commi
 from rackstream.types import MIN_SAMPLE_INTERVAL_MS, ClusterId, Digest, Epoch
 
 MAX_WAITING_BYTES: Final = 32 * 1024 * 1024
-"""The maximum size of all unanswered batches. A million GPUs send this much in ten seconds."""
+"""The maximum total size of unanswered batches: what a million GPUs send in ten seconds."""
 
 MAX_WAITING_OF_AGENT: Final = 256
-"""The maximum waiting batches of one agent. An agent normally sends one at a time."""
+"""The most batches of one agent that may wait at once. An agent normally sends one at a time."""
 
 # An agent's limit per epoch, in samples and batches: twice what its GPUs produce at the shortest
 # interval, plus a reserve.
@@ -89,8 +90,8 @@ Outcome = Accepted | RackstreamError
 
 @dataclass(slots=True)
 class _Entry:
-    """A batch waiting to be committed. `too_early` and `unregistered` hold errors that are reported
-    only if the batch turns out not to be a duplicate."""
+    """A batch waiting to be committed. `too_early` and `unregistered` hold errors for later. They
+    are not reported for a duplicate, which must get the same answer as the first time."""
 
     batch: PackedBatch
     key: AgentKey
@@ -131,8 +132,8 @@ class Ingest:
         await self.store.close(clusters, epoch)
 
     async def submit(self, bodies: Sequence[bytes]) -> list[Outcome]:
-        """Accept batches from their agents. Returns for each its receipt, the error of the first
-        check that fails (see the module's list), or Unavailable.
+        """Accept batches from their agents, and return one result for each. A result is a receipt,
+        the error of the first failed check (see the module docstring), or Unavailable.
 
         Raises Overloaded if too many batches wait, and Unavailable if a worker process ended.
         """
@@ -296,7 +297,7 @@ class Ingest:
 
 
 def _count_load(batch: PackedBatch, agent: AgentState, gpus: int) -> Overloaded | None:
-    """Count the batch towards the agent's limit per epoch. Return Overloaded if it was reached."""
+    """Count the batch towards the agent's limit per epoch, or return Overloaded at the limit."""
     epoch = epoch_at_ms(max(batch.through_ms, batch.last_at_ms))
     if epoch > agent.epoch:
         agent.epoch, agent.load = epoch, 0

@@ -1,9 +1,9 @@
 """Computes ("closes") the shards of a cluster's epoch from stored batches, and stores the results.
 
 1. Count each shard's stored samples and proofs. If the counts are unchanged, reuse its last result.
-2. Load the other shards in jobs of about 4,096 GPUs. If a GPU has changed its agent, its shard also
-   needs the former agent's batches from the 300 s before the epoch.
-3. Compute each job in a worker, without unproven GPUs (`rackstream.domain.telemetry.shard_close`).
+2. Load the changed shards in jobs of about 4,096 GPUs. For a GPU that has moved to another agent,
+   also load the former agent's batches from the 300 s before the epoch.
+3. Run `shard_close` on each job in a worker. It leaves out GPUs that lack a required chip proof.
 4. Store each shard's result under its Merkle root, and store the cluster's sums.
 
 Requests for the same epoch run one at a time, so that a retry reuses the first request's results.
@@ -49,11 +49,8 @@ class ShardSums(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """Cached state for computing one cluster's epoch.
-
-    `own` holds each shard's result with the sample and proof counts that it was computed from. When
-    the counts change, the result is recomputed.
-    """
+    """Cached state for computing one cluster's epoch. `own` has each shard's last result, and how
+    many samples and proofs the shard had then. If these counts change, the shard is recomputed."""
 
     cluster_id: ClusterId
     epoch: Epoch

@@ -4,13 +4,13 @@
      "detail": "atMs is …, later than … by the clock", "code": "in-the-future", "value": …,
      "limit": …, "instance": "/v1/samples", "requestId": "…"}
 
-`code` is stable, for programs. `value` is the invalid value and `limit` the limit that it violated,
-if there are any. Integers above 2^53 − 1 are strings. A reporter that refuses to sign a proposal
-adds `reason`, and `isPassing`, which is true if a retry may succeed.
+Programs can rely on `code`. The optional `value` is the invalid value, and `limit` is the limit it
+violated. Integers above 2^53 − 1 are sent as strings. If a reporter refuses to sign a proposal, it
+adds `reason` and `isPassing`. `isPassing` is true if a retry may succeed.
 
 A service for OpenAI's clients adds `error` (see `openai_error`). These clients repeat a request
-after 408, 409, 429 and 5xx, unless the header `x-should-retry` forbids it. On the paths of
-Anthropic's API, `type` and `error` are Anthropic's (see `anthropic_error`).
+after 408, 409, 429 and 5xx, unless the header `x-should-retry` forbids it. On the routes of
+Anthropic's API, `type` and `error` follow Anthropic's format (see `anthropic_error`).
 """
 
 from __future__ import annotations
@@ -109,9 +109,8 @@ def problem(
     field: str | None = None,
     **extra: object,
 ) -> Response:
-    """Create a problem document. Members in `extra` that are None are left out. `field` is the
-    request's invalid field, for OpenAI's clients.
-    """
+    """Create a problem document, with those members of `extra` that are not None. `field` names the
+    invalid field of the request. Only the error object for OpenAI's clients shows it."""
     members: dict[str, object] = {
         "type": f"urn:rackstream:problem:{code}",
         "title": code.replace("-", " ").capitalize(),

@@ -17,7 +17,7 @@ from rackstream.store.tables.reporter import closed_shards, epoch_sums
 from rackstream.types import ClusterId, Digest, Epoch
 
 Part = Literal["node_roots", "batch_roots", "available_ms", "proof_ids"]
-"""The name of a stored `ClosedShard` attribute. `batch_roots` also covers the shard's blocks."""
+"""A stored attribute of `ClosedShard`. Loading `batch_roots` adds the roots from `block_ids`."""
 
 BATCH_ROOTS: Final = """(
     select coalesce(string_agg(roots, '' order by last_at_ms, id), '') from blocks
@@ -31,8 +31,8 @@ _HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) or
 class ClosedShardStore:
     """Stores each shard's computed results for an epoch, keyed by their Merkle root.
 
-    One shard and epoch can have several roots, each from a different set of batches. A root fixes
-    the samples but not the chips' proofs, so a row is updated only if its proofs differ.
+    One shard and epoch can have several roots, each from a different set of batches. Results with
+    the same root can still differ in the chips' proofs. Only then is a stored row overwritten.
     """
 
     def __init__(self, database: Database) -> None:

@@ -12,7 +12,7 @@ from rackstream.http_client import ConnectionPool, NotConnected, Origin
 
 _TIMEOUT_SECONDS = 30.0
 _KEEP_ALIVE_SECONDS = 3.0
-"""The idle timeout of the client's connections. It is shorter than that of the services."""
+"""The client closes idle connections after this long, which is before the services would."""
 
 
 class FastTransport(httpx.AsyncBaseTransport):

@@ -1,7 +1,7 @@
 """Selects requests from a recorded trace, and spreads them over the replayed hours.
 
-A recorded trace often covers one busy hour, so its time is stretched. Requests are selected evenly.
-Their order, their lengths and the changes in their rate stay as recorded.
+A trace often covers only one busy hour, so its timeline is stretched to fit. Every nth request is
+selected. This keeps the requests' order and lengths, and the peaks of the load.
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ _VALID_SECONDS = 10 * YEAR_SECONDS
 
 
 async def fund_customers(actors: Actors) -> None:
-    """Give the customers dollars for leases, and balances with session keys for vouchers."""
+    """Give customers dollars for leases. Voucher users also get a deposit and a session key."""
     coin, waterfall = actors.platform.stablecoin, actors.platform.waterfall
     for customer in dev_accounts.CUSTOMERS:
         await actors.fund(customer, CUSTOMER_FUNDS_USD6)

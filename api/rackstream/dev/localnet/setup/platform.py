@@ -19,9 +19,9 @@ _DISPUTE_WINDOW_SECONDS = 0
 
 
 async def deploy(actors: Actors) -> None:
-    """Deploy the contracts that the record lacks, and hand over to the admin.
+    """Deploy the contracts that the deployment record lacks, and give the admin its role.
 
-    The record of another local chain is replaced. Raises RecordMismatch.
+    A record left by another local chain is replaced. Other mismatches raise RecordMismatch.
     """
     platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
     if await verification.is_of_another_local_chain(platform):

@@ -2,8 +2,8 @@
 
 1. Ask all reporters at once, and stop waiting when there is a quorum. An answer counts only if its
    signer is in the oracle's reporter set, so the URLs need not be trusted.
-2. Each reporter covers as many hours as it can. If the answers end at different hours, ask
-   again for only the hours that a quorum has covered.
+2. Each reporter signs for all the hours that it has data for. If the statements end at different
+   hours, ask again for a shorter period, for which a quorum has data.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class _StatementPoll:
         return None
 
     def shorter_ends(self) -> list[Epoch]:
-        """List earlier end hours that a quorum of reporters has data for, latest first."""
+        """List the earlier end hours on which a quorum could still agree, latest first."""
         reached = {
             signer: statement.until_epoch
             for statement, signers in self.signed.items()
@@ -81,8 +81,8 @@ class StatementCollector:
     async def collect(
         self, lease: GpuLease, until_epoch: Epoch, reporters: Collection[Address]
     ) -> AgreedStatement:
-        """Get a quorum's signatures on a lease's missing GPU time. The statement starts at the
-        first unsettled hour, and ends at `until_epoch` or earlier.
+        """Get a quorum to sign a statement of the GPU time that a lease did not receive. The
+        statement covers the unsettled hours up to `until_epoch`, or fewer if the reporters lag.
 
         `reporters` is the oracle's current set. Raises NoStatement with each reporter's answer.
         """

@@ -35,7 +35,7 @@ _PARALLEL: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class AccountShareLoans:
-    """An account's loans. `borrowed` includes those of its investor's other wallets."""
+    """An account's loans. `borrowed` also has the loans of the same investor's other wallets."""
 
     borrowed: tuple[LoanHistory, ...] = ()
     lent: tuple[LoanHistory, ...] = ()
@@ -44,7 +44,7 @@ class AccountShareLoans:
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
     """A summary of the lending against one cluster's shares. `lowest_rate_bps` is the lowest rate
-    at which the public offers together cover a loan of REAL_USD6."""
+    at which anybody can borrow REAL_USD6, from one or several offers."""
 
     cluster_id: ClusterId
     offers: int
@@ -130,7 +130,7 @@ class ShareLoanCache:
         return await map_concurrently(summary, clusters, _PARALLEL)
 
     async def unsettled_in_time(self, block: Block, owner: Address) -> list[LoanPosition] | None:
-        """List an investor's loans that still have debt, or anything left in the loan wallet.
+        """List an investor's loans that still have debt, or shares or income in the loan wallet.
 
         Returns None on a timeout, so that the page can still show the holder's income.
         """
