@@ -69,7 +69,7 @@ class CrossChecks(EventReader):
     async def metered(
         self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures], to: int
     ) -> list[MeteredHour]:
-        """Pair each hour in `final` with a GPU's maximum and idle power then, oldest hour first."""
+        """Return each hour's figures with the GPU power limits of that hour, oldest hour first."""
         hours: list[MeteredHour] = []
         spec, from_epoch = None, 0
         for epoch in sorted(final, reverse=True):

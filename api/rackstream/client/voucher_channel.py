@@ -1,14 +1,16 @@
 """Signs vouchers for a gateway, up to a limit.
 
-1. The gateway reports its total charges to this channel (payer, session key, gateway), and proves
-   them with an earlier voucher. The client promises at most `limit_usd6` beyond that total.
-2. Each request has its own voucher, for at least 10⁻⁶ dollars more than the last one. A gateway
-   accepts each amount once, as proof that this request is wanted. The first voucher promises
-   `step_usd6` in advance, so that most requests need no second attempt.
-3. If the gateway needs more, it names the amount. The client signs that amount plus `step_usd6`.
-   The offer must be for the agreed chain, stablecoin, contract and gateway. The named amount may
-   exceed the last promise by at most this request's price. A larger excess would mean that the
-   gateway served requests without a voucher.
+A voucher states the total that the gateway may collect so far: the client's promise.
+
+1. The gateway reports what it has already charged to this session key, and proves it with an
+   earlier voucher. The client never promises more than that total plus `limit_usd6`.
+2. Each request gets its own voucher, with a higher total than the last one. The gateway accepts
+   each total only once. The first voucher promises `step_usd6` in advance, so that most requests
+   need no second attempt.
+3. If the promise is too low, the gateway answers 402 with the total that it needs. The client
+   checks that this answer names the agreed chain, stablecoin, contract and gateway. It also checks
+   that the total exceeds the last promise by at most this request's price. Then it signs that
+   total plus `step_usd6`.
 4. If the gateway asks to lock money, the client consents. A lock covers at most the limit, and
    lasts at most a day. The locked money stays the payer's until it is promised and used.
 5. If several concurrent requests need more, each raises the promised amount by its own price. So no

@@ -1,8 +1,8 @@
 """Parses dollar and share amounts that people typed. Both have six decimals.
 
 The decimal point is a dot. Commas or spaces may separate thousands ("1,234.50", "1 234.50"). A
-number whose only separator is a comma is always rejected, because "1,234" means 1234 in some
-countries and 1.234 in others. All commands use this parser.
+number with one comma and no dot is rejected, because "1,234" means 1234 in some countries and
+1.234 in others. All commands use this parser.
 """
 
 from __future__ import annotations

@@ -43,8 +43,8 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     (DSCR), is below this. 10,000 means a ratio of 1."""
 
     close_any_auction: bool = False
-    """Close every auction that is due. By default, the keeper does not close one whose bid is far
-    below the cluster's book value, nor any during a pause of income and for a day afterwards."""
+    """Close every auction that is due. By default, the keeper skips an auction if the bid is far
+    below the cluster's book value. It also waits until a day after a pause of income has ended."""
 
     reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
     """URLs of the reporters, separated by commas. The keeper needs their data to settle leases."""

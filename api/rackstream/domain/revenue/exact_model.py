@@ -297,7 +297,7 @@ class Payday(NamedTuple):
 
     Attributes:
         coverage_bps: The month's debt service coverage ratio; None if no payment was due.
-        is_default: Whether a loan is in default after this distribution, or was a day before it.
+        is_default: Whether a loan was in default on the payday or on the day before.
     """
 
     income_usd6: int

@@ -216,11 +216,11 @@ def allotment_step(offering: Offering, cluster_id: int, investors: list[Address]
 async def evaluate_test(
     platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
 ) -> Plan:
-    """Plan to evaluate an acceptance test that has ended. The plan is empty while the test runs.
+    """Plan to record the result of the acceptance test. The plan is empty until the test is due.
 
-    Recording a failure restarts the test, so a failing test is left running for another day, in
-    which it may still pass. If a test has passed and the delivery is not recorded yet, the plan
-    only records the delivery. Raises Conflict while the supplier is being replaced.
+    A recorded failure restarts the test. So a failure is recorded one day late, which gives the
+    GPUs that day to pass. If a test has already passed, the plan only records the delivery. Raises
+    Conflict while the supplier is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):

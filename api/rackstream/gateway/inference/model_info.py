@@ -11,8 +11,6 @@ OpenAI's protocol has no endpoint for counting tokens, so the method depends on 
 
 If a model's owner has signed a statement about it, its servers are also asked which weights they
 have loaded (`ReportedWeights`). Whatever a server does not report stays unknown.
-
-Whatever a server does not report stays unknown.
 """
 
 from __future__ import annotations
