@@ -40,7 +40,7 @@ _HINTS: Final = {
     re.compile(r",\s*+\}"): "remove the comma before }",
     re.compile(r"=[\s\[]*+(?:\{[^{}\n]*+\}[\s,]*+)*+\{[^{}\n]*+\n"): "write each { } on one line",
 }
-"""Patterns of common syntax mistakes, each with its remedy. Strings are not searched."""
+"""Patterns of common syntax mistakes, each with its remedy. Quoted text is not searched."""
 
 OnMistake = Callable[[InvalidInput], None]
 """Called for each duplicate or unknown key. It raises in commands, and only warns in services."""
@@ -62,9 +62,9 @@ class Problems:
         self._found.append(problem)
 
     def check(self, function: Callable[..., _Value], *arguments: object) -> _Value | None:
-        """Call `function` and return its result. On InvalidInput, record the problem and return
-        None. An argument of None means that an earlier check failed, so the call is then
-        skipped."""
+        """Return `function(*arguments)`. If it raises InvalidInput, record that and return None.
+        The call is skipped if any argument is None, because None is the result of a failed
+        check."""
         if any(argument is None for argument in arguments):
             return None
         try:
@@ -142,14 +142,15 @@ def check_keys(
 
 
 def as_table(value: object, name: str, expected: str = "a table of fields") -> dict[str, Any]:
-    """Return `value` if it is a TOML table or JSON object; else raise Malformed with `expected`."""
+    """Return `value` if it is a dict. Otherwise raise Malformed, whose message asks for
+    `expected`."""
     if not isinstance(value, dict):
         raise Malformed(name, value, expected)
     return value
 
 
 def text_in(table: Mapping[str, Any], key: str, name: str | None = None) -> str:
-    """Read a non-blank string from a table. Raises Malformed, which calls the key `name`."""
+    """Read a non-blank string, or raise Malformed. If given, `name` replaces `key` in the error."""
     value = table.get(key)
     if not isinstance(value, str) or not value.strip():
         raise Malformed(name or key, value, "a text")

@@ -61,7 +61,8 @@ class ShareLoanPayments(EventReader):
         return sales, interest
 
     async def read_lender(self, lender: Address) -> list[Payout] | None:
-        """The interest and principal that a lender received; None if it never had a loan."""
+        """Return the interest and principal that a lender received; None if the lender never
+        lent."""
         me, span = address_word(lender), (self._start, self._to)
         own = await self._events(
             self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me

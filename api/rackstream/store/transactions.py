@@ -151,7 +151,7 @@ class TransactionStore:
     async def settle(
         self, reporter_set_id: int, root: Digest, outcome: Outcome, at_ms: int
     ) -> None:
-        """Record the outcome of an agreed report; no effect if it has one."""
+        """Record the outcome of an agreed report, unless an outcome is already recorded."""
         await self._database.write(
             insert(settlements)
             .values(

@@ -284,7 +284,7 @@ def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collectio
 
 def _add(current: _Collection | None, event: TimedEvent, settler: Address) -> None:
     """Add an event to the collection that began earlier in the same transaction. Only the first
-    payment to each cluster is added, because anybody can pay again and name the same root."""
+    payment to each cluster is added. Anybody can send a later payment with the same root."""
     fields = event.event.fields
     if current is None or fields["receiptsRoot"] != current.root:
         return

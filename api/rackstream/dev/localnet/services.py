@@ -132,7 +132,8 @@ DATABASES = tuple(map(database_name, (*dev_accounts.REPORTERS, dev_accounts.GATE
 
 
 def migrate(launcher: Launcher, logs: Path, url: str) -> None:
-    """Migrate a database in a separate process. After a failure, the service migrates it later."""
+    """Migrate a database in a subprocess. If that fails, the service migrates its database
+    itself."""
     program = PythonProgram(
         "migration",
         [sys.executable, "-m", "rackstream.dev.localnet.migration"],

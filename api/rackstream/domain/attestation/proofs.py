@@ -122,9 +122,9 @@ class Proof:
     def check_challenges(
         self, domain: Eip712Domain, reporter_sets: Iterable[Collection[Address]]
     ) -> None:
-        """Raise TooFewChallenges unless over a third of the reporters signed, in any one of the
-        hour's `reporter_sets`. Invalid challenges are ignored, so that one lying reporter cannot
-        spoil every proof."""
+        """Raise TooFewChallenges unless over a third of the reporters signed a challenge. If the
+        hour has several `reporter_sets`, it is enough that one set meets this threshold. Invalid
+        challenges are ignored, so that one lying reporter cannot spoil every proof."""
         digest, signers = challenge(domain, self.epoch).digest, set[Address]()
         for signature in self.challenges:
             with suppress(BadSignature):

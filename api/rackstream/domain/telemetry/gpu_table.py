@@ -52,7 +52,7 @@ class GpuTable:
 
     @property
     def packed_uuids(self) -> bytes:
-        """Pack the UUIDs for storage. The first byte is never `{`, so it cannot pass for JSON."""
+        """Pack the UUIDs for storage. The result never starts with `{`, so it differs from JSON."""
         return _PAGE_START.join([b"", *self._uuids])
 
     def __len__(self) -> int:

@@ -28,8 +28,8 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """Take the benchmark from the offering's rent forecast. Lower that rent each year as in the
-        outlook's worst case."""
+        """Use the offering's rent forecast as the benchmark. The rent falls each year, by the rate
+        of the worst scenario in the offering's outlook."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None

@@ -313,7 +313,8 @@ def _describe(
 def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
     """Warn if the forecast income, after running cost, is below 1.2 times the loan payments.
 
-    If the cluster file states its own forecast, raise Conflict instead, unless `takes_risk` is set.
+    The warning becomes a Conflict if the cluster file states its own forecast and `takes_risk` is
+    false.
     """
     due = sum(loan.max_payment_usd6 for loan in _offering_in(cluster).loans if not loan.is_spare)
     first = cluster.outlook().cases[0].months[0]

@@ -54,14 +54,15 @@ class _Contracts(NamedTuple):
 @dataclass(frozen=True)
 class _Subscribers:
     """Indexes each subscriber's events by cluster, and each cluster's loan and auction contracts. A
-    cluster is added only at its first subscription, so the registrar has already vetted it."""
+    cluster is added at its first subscription. By then the registrar has vetted the cluster."""
 
     clusters: Groups[Address, ClusterId, _Events] = field(default_factory=Groups)
     contracts: dict[ClusterId, _Contracts] = field(default_factory=dict)
 
 
 class _EventsOfMany(FollowedEvents):
-    """Follows events of many contracts that share an ABI. Add each before its first event."""
+    """Follows the events of many contracts that share an ABI. A contract must be added to
+    `contracts` before it emits its first event."""
 
     def __init__(self, offering: Offering, abi: str, names: Sequence[str], start: int) -> None:
         super().__init__(offering, names, start)

@@ -1,4 +1,4 @@
-"""The keeper finalises figures after their dispute window, if no reporter has done so."""
+"""A keeper task that finalises figures whose dispute window has ended, if no reporter did."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ _SOURCES: Final = {
 
 
 class ShareLoanRefused(Conflict):
-    """The transaction would fail now. If other amounts would work, `limit` holds the nearest."""
+    """The transaction would fail now. `limit` is the closest amount that would work, if any."""
 
     code = "share-loan-refused"
 

@@ -19,8 +19,8 @@ from rackstream.types import Address
 
 @dataclass(eq=False, repr=False)
 class Reports:
-    """Publishes this process's status report, and reads those of the other processes. As a
-    `Debtors`, it tells the collector which payers owe money to any process."""
+    """Publishes this process's status report, and reads those of the other processes. It also
+    implements `Debtors`, so the voucher collector sees the payers' debts in all processes."""
 
     store: ProcessStore
     fleet: Fleet

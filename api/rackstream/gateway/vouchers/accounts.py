@@ -244,7 +244,8 @@ class Accounts:
         self._anchor, self._last_hash, self._events = anchor, block.hash, events
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Treat a channel's vouchers as used, because collecting is about to make them public."""
+        """Treat a channel's vouchers as used, because a collection is about to show them on
+        chain."""
         channel = self._channels.get((payer, key))
         if channel is not None:
             channel.forget_used()
@@ -270,9 +271,8 @@ class Accounts:
         }
 
     def lock_totals(self, now: int) -> tuple[int, Mapping[str, int]]:
-        """The number of cached channels with a lock, and the locked amounts by state in 10⁻⁶
-        dollars.
-        """
+        """Return the number of cached channels that have locked funds, and the total amount in each
+        lock state, in 10⁻⁶ dollars."""
         locked = [channel for channel in self._channels.values() if channel.locked_usd6]
         states = [channel.locked_by_state(now) for channel in locked]
         return len(locked), {kind: sum(state[kind] for state in states) for kind in LockState}

@@ -56,8 +56,8 @@ class PaymentReservations:
     async def reserve(
         self, taken: AcceptedPayment, balance_usd6: int, paid: Collection[Authorization]
     ) -> None:
-        """Reserve a payment for one request. `paid` lists the payments that are mined, but that the
-        database still shows as unsettled. They are already deducted from `balance_usd6`.
+        """Reserve a payment for one request. `paid` lists mined payments that the database still
+        shows as unsettled. Their amounts are already deducted from `balance_usd6`.
 
         Raises PaymentRefused if the payment was used before, or if the balance does not cover it.
         """

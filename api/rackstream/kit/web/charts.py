@@ -118,9 +118,10 @@ def steps(
 
 
 def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
-    """Draw a stacked bar chart. Each column maps its segments' names to 10⁻⁶ dollars, top down.
+    """Draw a stacked bar chart. Each column maps segment names to amounts in 10⁻⁶ dollars.
 
-    The last column is styled as still in progress. Negative amounts are not drawn.
+    The first segment is drawn on top. Negative amounts are not drawn. The last column is styled as
+    still in progress.
     """
     lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
     height, whole, body = 150, lines[-1], ""

@@ -2,10 +2,10 @@
 
 1. Read the oracle's events from the last indexed block to the newest one with enough confirmations.
 2. Read each report's figures and signatures from the calldata of its transaction.
-3. Mark disputed epochs as held, with the figures in dispute. A settlement replaces these figures.
-4. Write the reports, their epochs and the position (the last indexed block) in one database
-   transaction. While blocks have no events, the position is stored only occasionally.
-5. If a reorganisation has replaced the block at the position, delete the index and start again.
+3. Mark disputed epochs as held, and store their figures. Settling the dispute replaces the figures.
+4. Write the reports, their epochs and the number of the last indexed block in one database
+   transaction. While blocks have no events, that number is stored only occasionally.
+5. If a reorganisation has replaced the last indexed block, delete the index and start again.
    If the node does not return that block, wait: the node is behind or refuses requests.
 6. If this reporter did not sign a report, ask the peers which batches the report used. Download
    missing batches and GPU manifests. Accept the answer if it reproduces the report's root.

@@ -67,7 +67,8 @@ async def database(
 ) -> AsyncIterator[Finding]:
     """Check the database's tables, lock and owner. Then run the service's own checks, `content`.
 
-    `client` is None if the chain cannot be reached. The last two checks are then skipped.
+    If the chain cannot be reached, `client` is None. The owner check and `content` are then
+    skipped.
     """
     if settings.database_url is None:
         yield _own_server(settings.data_dir, settings.prefix)

@@ -19,8 +19,8 @@ from rackstream.store.tables.admissions import gas_charges, gas_tickets
 _TICKET_SECONDS: Final = 1_800
 
 _WALLETS_A_VISITOR: Final = 3
-"""One IP address may spend this many wallets' daily budgets. Requests are unsigned, so a visitor
-can name any wallet, and without this limit could use up all wallets' budgets."""
+"""The daily budget of one IP address, as a multiple of a wallet's. Requests are unsigned, so a
+visitor can name any wallet. Without this limit, one visitor could use up all wallets' budgets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +64,9 @@ class SponsoredGas:
         raise NotAuthorised("this offer to pay the network fee has ended: start again on the page")
 
     async def charge(self, ticket: Ticket, nonce: str, wei: int, now: int) -> None:
-        """Charge an operation's gas cost to the budgets. If that would exceed one, charge nothing
-        and raise NotAuthorised. Of a wallet's operations with the same nonce, only one can be
-        mined, so only the most expensive one is charged."""
+        """Charge an operation's gas cost to the budgets. If a budget would be exceeded, charge
+        nothing and raise NotAuthorised. If a wallet has several operations with the same nonce,
+        only the most expensive one is charged, because only one can be mined."""
         row = {"wallet": ticket.wallet, "visitor": ticket.visitor, "nonce": nonce, "wei": wei}
         new = insert(gas_charges).values(**row, created_at=now)
         raised: dict[str, Any] = {

@@ -31,8 +31,8 @@ _HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) or
 class ClosedShardStore:
     """Stores each shard's computed results for an epoch, keyed by their Merkle root.
 
-    One shard and epoch can have several roots, each from a different set of batches. Results with
-    the same root can still differ in the chips' proofs. Only then is a stored row overwritten.
+    A shard can have several roots for one epoch, each from a different set of batches. A stored row
+    is overwritten only by a result that has the same root but other attestation proofs.
     """
 
     def __init__(self, database: Database) -> None:
@@ -41,7 +41,7 @@ class ClosedShardStore:
     async def add(
         self, cluster_id: ClusterId, epoch: Epoch, shards: Mapping[int, ClosedShard]
     ) -> None:
-        """Store closed shards. Raises Unavailable if a block was archived or deleted meanwhile."""
+        """Store closed shards. Raises Unavailable if any of their batches has left the database."""
         block_ids = {block_id for shard in shards.values() for block_id in shard.block_ids}
         async with driver(self._database.writing()) as connection:
             if block_ids:

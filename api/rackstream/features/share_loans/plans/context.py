@@ -138,8 +138,8 @@ class ShareLoanContext:
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()
     ) -> ContractReverted | None:
-        """Simulate a call. `until` names the errors that the caller expects: these are returned.
-        Any other error raises ShareLoanRefused."""
+        """Simulate a call, and return None if it succeeds. If it reverts with an error that is
+        named in `until`, return that error. Any other revert raises ShareLoanRefused."""
         contract = self.contract
         data = contract.encode(function, *arguments)
         try:

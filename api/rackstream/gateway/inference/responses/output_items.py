@@ -93,7 +93,7 @@ class OutputItem:
         return events
 
     def write(self, text: str) -> list[Fields]:
-        """Add text and return its delta event. For a custom tool call, `end` sends it instead."""
+        """Add text and return its delta event. A custom tool call gets no event until `end`."""
         self._texts.append(text)
         return [] if self.form is CUSTOM_CALL else [self._delta(text)]
 
