@@ -92,7 +92,7 @@ class StuckPaymentFinder:
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
     async def follow(self, to_block: int) -> None:
-        """Read new events through `to_block`. If the finder is reused, that block must be final.
+        """Read new events through `to_block`, which must be final if this object is used again.
 
         Raises Unavailable or ChainError. The next call then continues from the saved progress.
         """

@@ -8,8 +8,8 @@
   lower than one already seen is ignored for up to MAX_LAG. For the same reason, a request about a
   block that is known to exist waits until a node has that block.
 - A head that is older than MAX_HEAD_AGE_SECONDS is an error, unless the chain mines on demand.
-- `check` excludes nodes of another chain and nodes that are more than MAX_LAG behind the best one,
-  and includes recovered nodes again.
+- `check` stops using nodes that are on another chain, or more than MAX_LAG behind the best node.
+  Such a node is used again once it has recovered.
 """
 
 from __future__ import annotations
@@ -124,8 +124,7 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """The head's age in seconds: since its timestamp or since we first saw it, whichever is
-        more."""
+        """The seconds since the head's timestamp or since it was first seen, whichever is more."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -140,8 +139,8 @@ class Providers:
         return head
 
     def _saw(self, number: int) -> int:
-        """Record a node's newest block number, and return `newest`. If no node has confirmed
-        `newest` during MAX_LAG, assume a reorganisation and lower `newest` to `number`."""
+        """Record a node's newest block number, and return `newest`. A lower `number` is taken as a
+        reorganisation if no node has reported `newest` for MAX_LAG, or if the chain is local."""
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:

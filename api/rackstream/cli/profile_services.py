@@ -17,10 +17,10 @@ from rackstream.kit.cli.connection import choose_connection, record_folder
 
 
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
-    """Set a service's environment variables from a profile.
+    """Set a service's environment variables from the profile that `--profile` names.
 
-    The default is the current profile, but only if no environment variable names a chain. Returns
-    the command-line arguments and the keyword arguments to pass to the service's `main`.
+    Without that option, the current profile is used, unless an environment variable names a chain.
+    Returns the command-line arguments and the keyword arguments to pass to the service's `main`.
     """
     parser = ArgumentParser(prog=f"rackstream {service}", add_help=False, allow_abbrev=False)
     parser.add_argument("--profile")

@@ -84,7 +84,8 @@ def _agent_set_up(config: Config) -> tuple[object, ...]:
 
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Pause all services but the agent in a `with` block. Afterwards, `serve` reloads its file."""
+    """Pause all services except the agent while the `with` block runs. Afterwards, `serve` reloads
+    `rackstream.toml`."""
     with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
         yield
 

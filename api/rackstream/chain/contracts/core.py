@@ -234,8 +234,8 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """Return a lower and an upper bound of the operator's total running cost. The lower bound
-        counts only final hours, rounded down. The upper adds the most that later hours can cost."""
+        """Return two bounds of the operator's total running cost. The lower bound counts only final
+        hours, rounded down. The upper bound adds the highest possible cost of later hours."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 

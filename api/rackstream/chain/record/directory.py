@@ -119,8 +119,8 @@ class Directory:
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign and store the announcement `wanted`, unless the stored one has the same URL. Return
-        whichever now applies. Set `wanted.number` to the current time in Unix seconds."""
+        """Sign, store and return `wanted`. If the stored announcement has the same URL, return that
+        one instead. The caller must set `wanted.number` to the current Unix time."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
         if known and known.url == wanted.url:

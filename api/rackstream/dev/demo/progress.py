@@ -75,7 +75,7 @@ class ProgressDisplay:
 
 @contextmanager
 def long_command() -> Iterator[None]:
-    """Exit with status 130 if a signal stops the block, and with 1 after an expected error."""
+    """Exit with status 130 if a signal interrupts the `with` body, or 1 on an expected error."""
     redact_libraries()
     errors = Console(stderr=True)
     try:

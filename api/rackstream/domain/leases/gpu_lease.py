@@ -18,7 +18,7 @@ class LeasePhase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The GPUs that serve a lease from `from_epoch` on. `host` is printable, but not verified."""
+    """The GPUs that serve a lease from `from_epoch` on. `host` is unverified, but safe to print."""
 
     from_epoch: Epoch
     gpu_ids: frozenset[GpuId]

@@ -54,7 +54,7 @@ class DebtService:
         )
 
     def largest(self) -> Instalment:
-        """The largest instalment; in a tie, the earliest. The table must not be empty."""
+        """The largest instalment, or the earliest in a tie. The table must not be empty."""
         return max(self.instalments(), key=lambda due: due.amount_usd6)
 
     def burden_up(self, now: int) -> int:
@@ -98,7 +98,8 @@ class DebtService:
         return principal - (-self.lent_usd6 * self.rate_bps * doubled // scale)
 
     def _scaled_principal(self, second: int) -> int:
-        """Return the fraction of the loan scheduled to be outstanding, × BPS × PERIOD_SECONDS."""
+        """Return the fraction of the loan that may still be owed, scaled by BPS ×
+        PERIOD_SECONDS."""
         period, into = divmod(max(second - self.starts_at, 0), PERIOD_SECONDS)
         if period >= len(self.table):
             return 0

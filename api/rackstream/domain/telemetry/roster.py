@@ -92,7 +92,7 @@ class Roster:
         )
 
     def former_shards(self, earlier: Roster) -> dict[int, list[int]]:
-        """Find GPUs that changed shard since `earlier`. Map each new shard to their old shards."""
+        """Map each shard that took over GPUs since `earlier` to the shards that they came from."""
         left: dict[GpuId, int] = {}
         joined: dict[GpuId, int] = {}
         for shard in range(SHARDS):

@@ -114,7 +114,7 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 def low_bid(sale: Sale) -> str | None:
-    """If the leading bid is far below book value, return that as a reason not to close yet."""
+    """Return a reason to delay closing if the top bid is far below book value; else None."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
         book = dollars(appraisal.book_usd6)
         return f"the bid is below {dollars(appraisal.fair_usd6)}, and the book value is {book}"
@@ -122,7 +122,7 @@ def low_bid(sale: Sale) -> str | None:
 
 
 async def pause(platform: Platform) -> str | None:
-    """If income is paused, or was in the last day, return that as a reason not to close yet."""
+    """Return a reason to delay closing during a pause of income and for a day after; else None."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
     reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
     return reason if await platform.now() < until else None

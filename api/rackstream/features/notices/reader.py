@@ -80,8 +80,8 @@ class NoticeReader:
         return dict(zip(ids, found, strict=True))
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
-        """Return the lines to show before somebody invests in these clusters. They are the
-        clusters' notices, and the protections for the kind of investor `party`, if given."""
+        """Return the lines to show before somebody invests in these clusters: each cluster's
+        notices and, if `party` is given, the protections that this kind of investor has."""
         reading, terms = await newest_block(self._platform), list[str]()
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []

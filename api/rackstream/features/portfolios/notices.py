@@ -40,7 +40,7 @@ from rackstream.types import Address, ClusterId
 
 POLL_SECONDS: Final = 60
 ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
-"""The notice that an admission expires is shown from this long before until this long after."""
+"""A wallet gets a notice if its admission expires, or has expired, within this time of now."""
 
 _Offer = PostedShareOffer | PostedLoanOffer
 
@@ -263,7 +263,8 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
 
 
 def _warn_money(account: AccountReading) -> Iterator[Notice]:
-    """Yield a notice for each cluster with money to claim. Income counts once it stops growing."""
+    """Yield a notice for each cluster with money to claim. Income that is still being streamed is
+    left out."""
     waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
     for due in account.dues:
         waiting[due.cluster_id][due.kind] += due.usd6

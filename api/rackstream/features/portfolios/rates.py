@@ -15,7 +15,8 @@ DECIMALS: Final = 8
 """Decimal places of converted amounts: enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
-"""The age limit of a rate for current amounts. The ECB publishes none for four days at Easter."""
+"""The maximum age of a rate that converts today's amounts. It allows for Easter, when the ECB
+publishes no rates for four days."""
 
 MISSING: Final = "missing"
 

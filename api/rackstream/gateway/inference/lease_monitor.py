@@ -37,8 +37,8 @@ class LeaseMonitor:
         self._book = LeaseBook()
         self._gpu_counts: dict[ClusterId, int] = {}
         self.uncertain: list[ClusterId] = []
-        """Partly leased clusters with a server that may be using leased GPUs. This is unknown
-        because the fleet file does not list that server's GPUs."""
+        """Partly leased clusters that have a server whose GPUs are not listed in the fleet file.
+        Such a server may be using leased GPUs."""
 
     async def run(self, clock: Clock) -> None:
         while True:

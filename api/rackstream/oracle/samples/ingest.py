@@ -90,8 +90,8 @@ Outcome = Accepted | RackstreamError
 
 @dataclass(slots=True)
 class _Entry:
-    """A batch waiting to be committed. `too_early` and `unregistered` hold errors for later. They
-    are not reported for a duplicate, which must get the same answer as the first time."""
+    """A batch waiting to be committed. `too_early` and `unregistered` hold the errors of failed
+    checks. They are ignored if the batch is a duplicate, which must get its original answer."""
 
     batch: PackedBatch
     key: AgentKey

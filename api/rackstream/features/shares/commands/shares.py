@@ -53,8 +53,9 @@ async def issue(
 ) -> None:
     """Issue shares to one admitted investor, or to a list of them.
 
-    Give the total that each wallet should have been issued. The command issues only the shares that
-    are still missing. So you can safely use a list again, even with new lines or higher totals.
+    For each wallet, give the total number of shares, including those issued to it earlier. The
+    command issues only the difference. So you can safely use a list again, even with new lines or
+    higher totals.
     """
     from rackstream.features.shares import plans
     from rackstream.features.shares.allocations import read_allocations
