@@ -68,8 +68,8 @@ class Delivery:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A reporter's rejection of a batch. `status` is the HTTP status, or EXPIRED if it timed
-    out."""
+    """A reporter's rejection of a batch. `status` is the HTTP status, or EXPIRED if the batch
+    expired before it could be delivered."""
 
     reporter: str
     sequence: int

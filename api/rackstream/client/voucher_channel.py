@@ -60,7 +60,8 @@ DEFAULT_STEP_USD6: Final = 50_000
 dishonest gateway take more."""
 
 _SPARE_USD6: Final = 1_000
-"""An added step leaves this much of the limit free, because each later voucher must be higher."""
+"""A voucher's advance (the step) stops this far below the limit. That leaves room for later
+vouchers, each of which must have a higher total than the one before."""
 
 
 @dataclass(frozen=True)
@@ -395,7 +396,6 @@ Promises = VoucherChannel
 
 
 def parse_channel(content: bytes) -> ChannelState:
-    """Parse the gateway's response. Raises Malformed or OutOfRange."""
     try:
         return ChannelState.from_json(json.loads(content))
     except ValueError:

@@ -43,14 +43,15 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     (DSCR), is below this. 10,000 means a ratio of 1."""
 
     close_any_auction: bool = False
-    """Close every auction that is due. By default, the keeper skips an auction if the bid is far
-    below the cluster's book value. It also waits until a day after a pause of income has ended."""
+    """Close every auction that is due. By default, the keeper closes no auction whose bid is far
+    below the cluster's book value, and none while income is paused or for a day afterwards."""
 
     reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
     """URLs of the reporters, separated by commas. The keeper needs their data to settle leases."""
 
     lease_hours: int = Field(24, ge=1, le=168)
-    """Settle a lease whenever it has this many final but unsettled hours, and after its end."""
+    """Settle a lease whenever it has this many final but unsettled hours. A lease is also settled
+    after it has ended."""
 
     share_loan_hours: int = Field(24, ge=1, le=720)
     """Hours between two collections of the income that repays a loan against shares."""

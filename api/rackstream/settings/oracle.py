@@ -100,8 +100,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     with a dispute or an unsettled lease are kept. Default: keep all samples, for audits."""
 
     restored_at: int = Field(0, ge=0)
-    """Unix time at which the database was restored from a backup. The reporter then abstains in
-    rounds that it may already have signed, because a second, different report would cost its
+    """Unix time at which the database was restored from a backup. The reporter skips the rounds in
+    which it may already have signed, because signing a second, different report would cost its
     bond."""
 
     def rule_schedule(self, recorded: Mapping[int, Epoch]) -> RuleSchedule:

@@ -94,9 +94,9 @@ class DatabaseIdentity:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
-    """The result of inspecting a database. `revision` is its newest migration, `identity` its owner
-    and `holder` its lock's holder. `obstacle` is the error that would stop a service. All may be
-    None."""
+    """The result of inspecting a database. `revision` is the newest migration applied, and
+    `identity` is the database's owner. `holder` is the session that holds the lock. `obstacle` is
+    the error that would stop a service. Each field may be None."""
 
     revision: str | None
     identity: DatabaseIdentity | None
@@ -321,7 +321,6 @@ def migrate(url: str) -> None:
 
 
 def revisions() -> frozenset[str]:
-    """The ids of all migrations in this release."""
     return frozenset(path.name.split("_")[0] for path in (MIGRATIONS / "versions").glob("*_*.py"))
 
 
@@ -365,7 +364,8 @@ async def _require_rights(connection: AsyncConnection, revision: str | None) -> 
 
 
 def _reconnect_if_read_only(context: ExceptionContext) -> None:
-    """Drop a read-only connection: after a failover, it may lead to the former primary."""
+    """Drop a connection that is read-only. After a failover, such a connection may still go to the
+    former primary server."""
     if isinstance(context.original_exception, ReadOnlySqlTransaction):
         context.is_disconnect = True
 

@@ -55,8 +55,8 @@ def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:
 
 @dataclass(slots=True)
 class _Cluster:
-    """A cluster's replayed waterfall. `tranches` has each loan's amount in the next
-    distribution."""
+    """A cluster's replayed waterfall. `tranches` has the amount that the chain's events assign to
+    each loan in the distribution that is replayed next."""
 
     replay: WaterfallReplay
     last_epoch: Epoch | None
@@ -172,8 +172,8 @@ class WaterfallCheck:
     async def _dues(
         self, cluster: _Cluster, event: TimedEvent
     ) -> tuple[Mapping[Address, int], str]:
-        """Return the total due to each lender, and the error code of a failed query, or "". If a
-        lender's query fails, assume that the lender received exactly what was due."""
+        """Query the total due to each lender. If a query fails, assume that this lender received
+        exactly what was due. Also return the last failed query's error code, or ""."""
         dues: dict[Address, int] = {}
         missing = ""
         for tranche, assigned in cluster.replay.tranches_usd6.items():

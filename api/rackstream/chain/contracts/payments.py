@@ -105,7 +105,7 @@ class InferencePayments(Contract):
         self, collected: DecodedEvent, events: Iterable[DecodedEvent]
     ) -> list[CollectedPart] | None:
         """Split a VouchersCollected event by voucher, cluster and model. `events` are all events of
-        its transaction. Returns None or raises in the same cases as `collect_call`."""
+        the same transaction. See `collect_call` for the errors and for when the result is None."""
         call = await self.collect_call(collected.log.tx_hash, collected.fields["gateway"])
         short = {
             (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]

@@ -61,7 +61,6 @@ class LocalCluster:
     """The cluster's offering and loan. None if this run did not hold the offering."""
 
     def term(self, field: str) -> int:
-        """Return a numeric field of the cluster's specification."""
         value = self.spec.spec[field]
         assert isinstance(value, int)
         return value
@@ -102,10 +101,9 @@ def spec_of(
 
 
 def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
-    """Describe the first cluster. It registers the peak number of GPUs before `until_ms`.
-
-    The trace's GPUs never run all at once, so their total number would fail the acceptance test.
-    """
+    """Describe the first cluster. Its GPU count is the most GPUs that are in service at the same
+    time before `until_ms`. Counting all GPUs of the trace would make the cluster fail the
+    acceptance test, because they never all run at once."""
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)
     return ClusterFile("Rackstream Cluster 1", "RACK1", None, OFFERED_SHARES * SHARE, spec, gpus)

@@ -263,10 +263,10 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """Divides a voucher's money among works. A work is one model served by one cluster.
+    """Divides a voucher's money among `Work`s. A `Work` is one model served by one cluster.
 
     Attributes:
-        collected_usd6: The amount already collected from the channel. The parts come on top of it.
+        collected_usd6: The amount already collected from the channel. `parts` divides the rest.
         parts: 1 to MAX_PARTS pairs, which are paid in order. Each has an index into the batch's
             list of works, and an amount in 10⁻⁶ dollars.
     """

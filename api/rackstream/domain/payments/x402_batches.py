@@ -49,8 +49,8 @@ class ExactBatch:
     def credit_at(self, place: int, words: Sequence[int]) -> int | None:
         """Return the credit for the payment at index `place`, from the Credited event's `words`.
 
-        The words are in the order of the payments, but name only payers and amounts. If just some
-        of a payer's payments were credited, they cannot be told apart, and the result is None.
+        The words are in the order of the payments, but contain only payers and amounts. So if only
+        some of a payer's payments were credited, it is unknown which ones, and the result is None.
         """
         payments = enumerate(self.payments)
         payer = self._paid_at(place).payer

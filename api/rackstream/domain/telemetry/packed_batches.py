@@ -108,7 +108,6 @@ def pack_batch(signed: SignedBatch, received_at_ms: int) -> bytes:
 
 
 def batch_starts(packed: bytes) -> list[int]:
-    """The position of each of the concatenated batches."""
     starts, at, end = [], 0, len(packed)
     read_count, header, sample = _COUNT.unpack_from, HEADER.size, SAMPLE.size
     while at < end:

@@ -101,7 +101,8 @@ class _Part(NamedTuple):
 
     Attributes:
         rows: Each GPU's row in the roster; -1 if the roster does not list the GPU.
-        whole: For a node's first GPU, the node's size if all its other GPUs follow. Otherwise 0.
+        whole: For each node's first GPU, the node's GPU count, provided that the group lists the
+            node's other GPUs directly after it. All other entries are 0.
     """
 
     columns: BatchColumns
@@ -113,7 +114,8 @@ class _Part(NamedTuple):
     def all_of(
         cls, parts: Sequence[BatchColumns], ids: NDArray[np.void], sizes: _Positions
     ) -> Iterator[_Part]:
-        """Build the parts. `sizes` has a node's GPU count at the row of its first GPU, else 0."""
+        """Build the parts. `sizes` has each node's GPU count in the row of the node's first GPU,
+        and 0 in all other rows."""
         # A block usually has the GPUs of the roster, or else those of the block before.
         known, rows, whole, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), sizes, 0
         row_of: dict[bytes, int] = {}

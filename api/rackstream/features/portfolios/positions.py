@@ -47,8 +47,8 @@ class Position:
         returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
         book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
             the hardware's value covers is counted.
-        bid_usd6: What the holding would fetch now. Shares use the open bids, and count as zero
-            without one. In a default, the leading bid for the hardware is used.
+        bid_usd6: What the holding would sell for now. Shares are valued at the open bids, or at
+            zero if there is no bid. In a default, the leading bid for the hardware is used.
         is_cost_known: False if part of the holding was transferred in or out, at an unknown price.
         units: The shares held, including pledged shares and those in a loan wallet.
         unbid_units: The shares that no bid would take.
@@ -186,8 +186,9 @@ def _on_order_down(row: SubscriptionRow) -> int:
 
 
 class Default(NamedTuple):
-    """A cluster in default. `debts_usd6` has each loan's debt, most senior first. The lenders would
-    share `book_usd6` if the GPUs sold at book value, or `bid_usd6` at the leading bid."""
+    """A cluster in default. `debts_usd6` has each loan's debt, most senior first. `book_usd6` is
+    the money for the lenders if the GPUs are sold at book value. `bid_usd6` is the money for the
+    lenders if the leading bid wins."""
 
     debts_usd6: Mapping[Address, int]
     book_usd6: int
@@ -230,7 +231,8 @@ def value_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """A share loan is worth its debt. In a retired cluster, the loan wallet's money caps that."""
+    """Value a share loan at its outstanding debt. If the cluster is retired, the loan is worth at
+    most the money that can still be collected from the loan wallet."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 

@@ -95,7 +95,8 @@ class PowerPrices:
         return (time - self.is_end) // EPOCH_SECONDS
 
     def _change_of_length(self, times: Sequence[int]) -> str:
-        """Return advice for an error message if the intervals change length once; otherwise ""."""
+        """If the intervals change their length exactly once, return advice to append to an error
+        message. Otherwise return an empty string."""
         steps: dict[int, int] = {}
         for time in times:
             epoch = self._epoch_of(time)

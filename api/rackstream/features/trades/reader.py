@@ -25,7 +25,8 @@ ID_DIGITS: Final = 20
 another offer whose id begins with the same digits."""
 
 REAL_USD6: Final = 1_000 * UNIT
-"""Only offers and trades worth this much set a market price, so that small ones cannot move it."""
+"""The minimum value of the offers or the trade behind a market price. It keeps small offers and
+trades from moving the price."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
 """An offer whose minimum trade exceeds this sets no price, since hardly anybody can take it."""
@@ -80,8 +81,9 @@ class Quotes:
     """A cluster's market prices, and its best funded public offers to sell and to buy.
 
     Attributes:
-        ask_usd6, bid_usd6: The price per share to buy, or sell, shares worth REAL_USD6 in total.
-        last_usd6: The price of the last trade worth that much. Such a trade can still be staged.
+        ask_usd6, bid_usd6: The price per share of the last offer needed to buy (ask) or sell (bid)
+            shares worth REAL_USD6, taking the best offers first.
+        last_usd6: The price of the last trade worth at least REAL_USD6. It can be manipulated.
     """
 
     ask: CoveredOffer | None
@@ -95,9 +97,9 @@ class Quotes:
 class TradeBook:
     """All offers (oldest first) and trades, with indexes.
 
-    Indexed by cluster are the offers that may be open, the trades, and the last trade worth at
-    least REAL_USD6. Indexed by account are its trades, and the clusters in which it has offered to
-    buy.
+    For each cluster, the indexes hold the offers that may be open, the trades, and the last trade
+    worth at least REAL_USD6. For each account, they hold its trades, and the clusters whose shares
+    it has offered to buy.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
@@ -113,7 +115,6 @@ class TradeBook:
         return [offer for offer in offers if offer.is_open(now)]
 
     def offered_clusters(self, now: int) -> list[int]:
-        """The clusters with an open offer, by id."""
         return sorted(
             cluster_id
             for cluster_id in self.standing.names()
@@ -239,8 +240,11 @@ class ShareOfferReader:
         return terms.quote_usd6(smallest) <= _MAX_SMALLEST_USD6 and not 0 < limit < smallest
 
     async def covered(self, offers: Sequence[PostedShareOffer], block: At) -> list[CoveredOffer]:
-        """Compute how much of each offer its maker can fund. The sort keys are, in order: cluster,
-        sell before buy, funded before unfunded, public before reserved for one taker, price."""
+        """Compute how much of each offer its maker can fund, and sort the offers by cluster.
+
+        Within a cluster, sell offers come before buy offers. On each side, funded offers come
+        first. Further ties go to public offers over reserved ones, and then to the best price.
+        """
         # Each maker's funds are read once, however many offers it has.
         sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(

@@ -60,7 +60,7 @@ _Result = TypeVar("_Result")
 
 
 class Runner(Protocol):
-    """Runs a pure function in a thread, or in a process if it covers many GPUs (`gpus`)."""
+    """Runs a pure function in a thread, or in a process if the GPU count `gpus` is large."""
 
     async def run(
         self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments

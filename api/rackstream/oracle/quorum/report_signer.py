@@ -49,9 +49,9 @@ class ReportSigner:
         """After a database restore, pause signing for the epochs that ended by `forgotten_at`. The
         reporter may have lost the record of a signature, and must not sign twice in one round.
 
-        The pause lasts an hour, so that the other reporters can post those reports. If a quorum
-        needs this reporter, it lasts only two rounds. Signing resumes with the first round after
-        the pause.
+        The pause lasts an hour, so that the other reporters can post those reports. If the others
+        cannot form a quorum without this reporter, the pause lasts only two rounds. Signing resumes
+        with the first round after the pause.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at

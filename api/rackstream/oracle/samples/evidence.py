@@ -54,7 +54,8 @@ class Evidence(Protocol):
         """
 
     async def batch_ids(self, epoch: Epoch, part: ClusterProposal) -> Sequence[Digest] | None:
-        """The ids of a cluster's batches in a proposal. None once they are compressed together."""
+        """List the ids of a cluster's batches in a proposal. With shards, return None if the
+        cluster is large, or if the batches were removed from the database."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
         """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""

@@ -40,7 +40,7 @@ _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
 """A service reports that it is not ready if its balance lasts fewer days than this. The limit is
-above zero, because a node accepts a transaction only if the balance exceeds its actual cost."""
+above zero, because a node demands a higher balance than a transaction will actually cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0

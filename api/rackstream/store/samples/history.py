@@ -138,7 +138,8 @@ class HistoryStore:
             )
 
     async def delete(self, cluster_id: ClusterId, epoch: Epoch) -> None:
-        """Delete the oldest epoch's batches and closed shards. Its proposal and sums stay."""
+        """Delete the batches and closed shards of `epoch`, which must be the oldest one stored. The
+        epoch's proposal and sums are kept."""
         async with driver(self._database.writing()) as connection:
             for statement in _DELETE:
                 await connection.execute(statement, self._values(cluster_id, epoch))
