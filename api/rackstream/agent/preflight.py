@@ -55,7 +55,7 @@ async def examine(setup: Setup, http: httpx.AsyncClient) -> AsyncIterator[Findin
 async def _read_gpus(
     meter: Meter, only: frozenset[str]
 ) -> tuple[frozenset[str] | None, list[Finding]]:
-    """Read the meter once. Return the GPUs to sample (None if it fails) and the findings."""
+    """Read the meter once. Return the GPUs to sample (None if the read fails) and the findings."""
     try:
         readings = await meter.read()
     except (SourceUnavailable, ConfigurationError) as error:

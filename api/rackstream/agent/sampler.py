@@ -53,8 +53,8 @@ class Sampler:
         retention_ms: Maximum time that a batch is kept in the outbox.
         exit_after_seconds: `run` raises an error if no GPU could be read for this long.
         exits_after_reading: Whether `exit_after_seconds` still applies once a GPU has been read.
-            It is false if the source is a metrics exporter. A restarted agent would forget that
-            the exporter's values are frozen, and would count its GPUs as available.
+            It is false for a metrics exporter, whose values can freeze. After a restart, the agent
+            would take frozen values for new ones, and would count the GPUs as available.
     """
 
     source: Source

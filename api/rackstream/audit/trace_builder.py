@@ -14,7 +14,7 @@ from rackstream.types import Digest
 
 @dataclass(slots=True)
 class TraceBuilder:
-    """Collects the steps of a payment's trace, and the places of its money at block `to`."""
+    """Collects the steps of a payment's trace, and records where the money is at block `to`."""
 
     proven: ProvenReceipt
     to: Block

@@ -61,7 +61,8 @@ def has_no_reading(text: str) -> bool:
 
 
 def is_placeholder(text: str) -> bool:
-    """Whether a name cell is empty or a placeholder like "n/a". Real names may start with "#"."""
+    """Whether a cell for a name is empty or a placeholder like "n/a". A leading "#" alone does not
+    make it a placeholder, because real names may start with one."""
     return text.strip("+- []#").casefold() in _NO_READING or bool(_MESSAGE.fullmatch(text.strip()))
 
 

@@ -254,9 +254,8 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """Check that the sale fails without the holders' approval. Sponsor and trustee have
-        consented, and their consent lasts four months, so the check runs in each of those
-        months."""
+        """Check that the sale fails without the holders' approval. The check runs in each of the
+        four months for which the consent of the sponsor and the trustee is valid."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
@@ -305,10 +304,10 @@ class Life:
         ]
 
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
-        """Auction the GPUs once the most senior loan is in default.
+        """Auction the GPUs once the most senior unpaid loan is in default.
 
-        All bidders who can pay the minimum price bid, and the intended buyer bids last. On the next
-        payday the GPUs are sold. If the buyer's bid was too low, a new auction opens instead.
+        Only bids that reach the minimum price are placed. The scenario's buyer bids last, and gets
+        the GPUs on the next payday. If that buyer's bid was too low, a new auction opens instead.
         """
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:

@@ -2,7 +2,7 @@
 
 An API key is `rk_` followed by three fields in base64url: the payer (20 bytes), the session's
 private key (32 bytes) and a checksum (4 bytes). The checksum is the start of the keccak256 of the
-first two fields. It tells a miscopied key from an unauthorised one.
+first two fields. It distinguishes a mistyped key from a key that is not authorised.
 
 The key's spending limit, gateway and expiry are stored on chain by `InferencePayments.authorise`.
 """

@@ -99,7 +99,7 @@ def whole(cluster_id: ClusterId, table: GpuTable) -> bytes:
 
 
 def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
-    """Parse a whole manifest. The output of `streamed` is read page by page, to save memory.
+    """Parse a whole manifest. If `streamed` wrote it, it is parsed page by page, to save memory.
 
     Raises InvalidInput. To detect a GPU that appears in two pages, call `GpuTable.checked_root`.
     """

@@ -68,8 +68,8 @@ class DocumentFolder:
     async def registered(
         self, cluster_id: int, root: bytes, prospectus: bytes | None
     ) -> list[Document]:
-        """Return the cluster's files if their Merkle root is `root`, else an empty list. If all
-        files do not match together, try again without the file whose hash is `prospectus`."""
+        """Return the cluster's files if their Merkle root is `root`, else an empty list. If the
+        root differs, try again without the file whose hash is `prospectus`."""
         files = await self._files(cluster_id, str(cluster_id))
         for some in (files, [file for file in files if file.sha256 != prospectus]):
             if MerkleTree(hash_leaf(file.sha256) for file in some).root == root:

@@ -46,7 +46,7 @@ async def holders_page(request: Request, cluster_id: str, after: str | None = No
 async def get_holders(
     request: Request, cluster_id: ClusterIdPath, after: CursorQuery = None, limit: LimitQuery = 50
 ) -> HoldersAnswer:
-    """Returns the holders, largest first. All pages show the state at the first page's block."""
+    """Returns the holders, largest first. Later pages use the same block as the first page."""
     queries, reader = index_for_api(site_of(request)), site_of(request).get(ChainReader)
     known = (await reader.latest()).known(cluster_id)
     place = None if after is None else HolderPlace.parse(after)

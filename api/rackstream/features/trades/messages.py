@@ -25,7 +25,8 @@ BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller.
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
 FAR_PERCENT: Final = 20
-"""A price this far from the market price gets a warning. Market orders skip even worse offers."""
+"""A price this far from the market price gets a warning. Market orders skip offers that are worse
+than the market price by more than this."""
 
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
@@ -48,7 +49,7 @@ REVERTS: Final[Reverts] = {
 
 
 class TradeRefused(Conflict):
-    """The trade would fail now. If other quantities would work, `limit` holds the nearest."""
+    """The trade would fail now. `limit` is the closest quantity that would work, if any."""
 
     code = "trade-refused"
 

@@ -5,8 +5,8 @@ fails, is busy, or does not have the model. `UpstreamAnswered` means that the re
 invalid, so no other server is tried.
 
 A 500 is ambiguous, because llama.cpp and Ollama also use it for invalid requests. So the gateway
-sends a request known to be valid, then repeats the original. If only the original fails, it is
-invalid.
+sends a request that is known to be valid, and then repeats the original request. If the valid one
+succeeds and the original fails again, the original counts as invalid.
 """
 
 from __future__ import annotations

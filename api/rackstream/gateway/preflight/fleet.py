@@ -206,8 +206,9 @@ async def _server(
 
 
 async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:
-    """Whether a server has the model. If `names` lacks it, probe the server: Ollama adds a tag to
-    model names, llama.cpp accepts any name, and some servers list no models."""
+    """Whether a server has the model. If the server's list `names` lacks the model, probe the
+    server anyway. The list is unreliable: Ollama adds a tag to model names, llama.cpp accepts any
+    name, and some servers list no models."""
     if model in names or f"{model}:latest" in names:
         return True
     with suppress(UpstreamUnavailable):

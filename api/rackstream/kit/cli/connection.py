@@ -93,8 +93,9 @@ def choose_connection(
 ) -> Connection:
     """Choose the connection for these options. Raises ConfigurationError if there is none.
 
-    If an option or variable names a node, the current profile is ignored: its deployment record and
-    account may belong to another chain. If `profile` is given, the variables are ignored instead.
+    If `profile` is given, environment variables are ignored. Otherwise the current profile is used,
+    unless an option or a variable names a node. That node may be on another chain than the
+    profile's deployment record and account.
     """
     if rpc_url is not None and network is not None:
         raise ConfigurationError("--rpc-url and --network exclude each other")

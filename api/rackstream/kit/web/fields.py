@@ -46,7 +46,7 @@ def parse_shares(text: str, field: str) -> int:
 
 
 def parse_whole(text: str, field: str, *units: str) -> int:
-    """Parse a whole number that may end in one of `units`, such as "30 days" for "day"."""
+    """Parse a whole number, which may be followed by one of `units`. "day" also accepts "days"."""
     whole, rest = divmod(parse_amount(bare_number(text, *units), field), UNIT)
     if rest:
         raise Malformed(field, text, "a whole number")

@@ -213,8 +213,10 @@ class ShardedEvidence:
         roots: Mapping[int, Digest],
         peers: Sequence[Peer],
     ) -> dict[int, Selection]:
-        """Download the batches and proofs from which the first peer computed the shard `roots`.
-        Returns which of them belong to each shard. Raises ProposalRefused if any is unavailable."""
+        """Download the batches and proofs from which `peers[0]` computed the shard `roots`.
+
+        Returns each shard's batches and proofs. Raises ProposalRefused if a download fails.
+        """
         # The peer may know of an older claim, even if this reporter once computed the same root.
         needs_proofs = bool(peers) and await self.admissions.are_needed(cluster_id, epoch)
 

@@ -27,7 +27,8 @@ SECOND_RENT_USD6 = 1_600_000
 """The price of a GPU-hour in the second cluster, for its customers and in its offer."""
 
 _MAX_SHARES = 100_000
-"""The most whole shares in an offer. With more, a small cluster's seller could not make two."""
+"""The most whole shares in one offer, so that a small cluster's seller has enough for two
+offers."""
 
 _MAKER = dev_accounts.SHARE_LENDER
 _MAKER_FUNDS_USD6 = 100_000 * USD
@@ -86,8 +87,12 @@ async def sell(
 
 
 async def _post(actors: Actors, market: _Market) -> None:
-    """Post one cluster's offers: sell $16,000 of shares just above the issue price, bid $5,000 just
-    below it, lend at half the issue price, and lease GPUs."""
+    """Post one cluster's offers.
+
+    The seller offers $16,000 of shares just above the issue price. Another account bids for $5,000
+    of shares just below that price, and offers to lend half the issue price per share. The operator
+    offers GPUs for lease.
+    """
     cluster_id, price = market.cluster_id, market.share_price_usd6
     for maker, is_sale, usd, price_bps in (
         (market.seller, True, 6_000, 10_200),

@@ -21,8 +21,8 @@ from rackstream.types import Address
 
 
 async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
-    """Raise Conflict unless `sender` is the cluster's first appointed operator or, if it has no
-    operator, its issuer."""
+    """Raise Conflict unless `sender` is the account that may import the cluster's income. That is
+    the operator who was appointed first, or the issuer if the cluster has no operator."""
     operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
     importer = operators[-1] if operators else await platform.registry.read("issuerOf", cluster_id)
     if sender != importer:

@@ -15,7 +15,7 @@ from rackstream.types import Address
 
 _SPARE_GAS: Final = 200_000
 """Gas added to a distribution's estimate. If the hour ends before the transaction is mined, the
-distribution also releases escrowed income and starts a stream, which can more than double its
+distribution also releases escrowed income and starts a stream. That can more than double its
 gas."""
 
 

@@ -1,7 +1,8 @@
 """Describes the contract calls that need the consent of a cluster's offices.
 
-A call is recognised by its function alone. This is safe because the Vehicle sends each function
-only to the contract that defines it. Strings from the chain are untrusted and returned unescaped.
+A call is recognised by its function, whatever its target. This is safe because the Vehicle calls
+each function only on the contract that defines it. Strings from the chain are untrusted and
+returned unescaped.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from rackstream.features.offerings.contract import Vehicle
 
 
 class NoVehicle(NotFound):
-    """The cluster's issuer is not a Vehicle, so its shares are not offered."""
+    """The cluster's issuer is not a Vehicle, so the cluster has no offering."""
 
     def __init__(self, cluster_id: int, issuer: str) -> None:
         super().__init__(
