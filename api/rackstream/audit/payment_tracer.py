@@ -176,9 +176,10 @@ class PaymentTracer(TraceReader):
     ) -> None:
         """Divide `paid` into platform fee, royalty and income, and add the income to `incomes`.
 
-        The proportions come from the events that follow the event `collected` and name `root`. A
-        voucher collection can cover several `Work`s, so `of` gives the receipt's `Work` and the
-        total collected for it. An x402 batch covers only one, and needs no `of`.
+        The proportions come from the events that come after `collected` and contain `root`. A
+        voucher collection can cover several `Work`s. The argument `of` then holds the receipt's
+        `Work` and the total collected for that `Work`. An x402 batch covers a single `Work`, so
+        `of` is None.
         """
         cluster_id = trace.proven.receipt.cluster_id
         events = [
@@ -356,8 +357,8 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
 def _paid(
     due: Fraction, payer: Address, key: Address, collected: Sequence[CollectedPart], work: Work
 ) -> Fraction:
-    """Return how much of `due` a collection paid. A collection may get less from a key than it
-    requested for `work`. The same fraction of `due` then counts as paid."""
+    """Return how much of `due` a collection paid. A collection may receive only a fraction of what
+    it requested from `key` for `work`. The same fraction of `due` then counts as paid."""
     mine = [part for part in collected if part[:3] == (payer, key, work)]
     requested = sum(part.requested_usd6 for part in mine)
     received = sum(part.collected_usd6 for part in mine)

@@ -165,7 +165,7 @@ async def _renew(run: Run, config: Config, name: str) -> None:
 
 
 async def _renounce(run: Run, account: str) -> None:
-    """Renounce a key's KYC provider role. If the key cannot pay for gas, the owner funds it."""
+    """Renounce a key's KYC provider role. If the key lacks coins for gas, the owner sends some."""
     signer, authority = find_signer(account), run.platform.authority
     if await authority.has_role(roles.KYC_PROVIDER_ROLE, signer.address):
         fee = _TRANSFER_GAS * await gas.wei_per_gas(authority.client)

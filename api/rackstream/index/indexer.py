@@ -138,7 +138,6 @@ class ChainIndexer:
     # -- contracts --------------------------------------------------------------------------------
 
     async def _add_contracts(self) -> None:
-        """Follow the contracts in the deployment record."""
         try:
             deployment = self._load_deployment()
         except RackstreamError as error:
@@ -176,7 +175,6 @@ class ChainIndexer:
         self._on_batch(batch)
 
     async def _advance(self, contracts: Mapping[Address, IndexedContract]) -> None:
-        """Index the next block range for all contracts."""
         first = self._next_block(contracts.values())
         last = min(self._target, first + self._range_blocks - 1)
         batch, end = await self._read(contracts, first, last)

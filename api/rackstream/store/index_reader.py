@@ -206,7 +206,6 @@ class IndexSnapshot:
         return [(to_address(row.owner), row.balance) for row in rows]
 
     async def supply_at(self, cluster_id: ClusterId, block: int) -> int:
-        """A cluster's issued shares after a block."""
         rows = await self._rows(
             "select supply from income_streams where cluster_id = %(cluster_id)s"
             " and block_number <= %(block_number)s order by block_number desc limit 1",
@@ -252,8 +251,8 @@ class IndexSnapshot:
     ) -> list[tuple[int, bytes, bytes, bytes]]:
         """Return a cluster's recent events whose first topic is in `topics`, newest first.
 
-        Each is a tuple of time, transaction, topics and data. `among` limits how far back the
-        search goes: to the blocks that contain the cluster's last `among` events of any kind.
+        Each event is a tuple of time, transaction, topics and data. The search covers only the
+        blocks of the cluster's newest events of any kind. `among` is the number of those events.
         """
         rows = await self._rows(
             "select mined_at, tx_hash, topics, data from chain_events"

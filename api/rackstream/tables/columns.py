@@ -31,7 +31,8 @@ class Column:
         pattern: If set, headings are searched for this regular expression, and `names` is ignored.
             `given` may then be just a part of a heading.
         given: The name or position that the user gave, perhaps with a unit.
-        shows_currency: Whether to add the currency from a spreadsheet cell's format to its number.
+        shows_currency: Whether to include the currency in a spreadsheet cell's text, if the cell's
+            number format has one.
     """
 
     key: str

@@ -72,7 +72,7 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
 
 
 async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[ClusterId]:
-    """List the newest offered clusters, as they may seek lenders. Only page one shows them."""
+    """List the newest offered clusters, which may need lenders. Empty after the first page."""
     return [] if after else (await site.get(OfferingCache).offered(reading))[-CLUSTERS_A_PAGE:]
 
 

@@ -10,7 +10,8 @@ from rackstream.domain.attestation.promise import split_name
 
 
 class NamedChips:
-    """Wraps a `Meter`. Each GPU's UUID is replaced by the entry of `names` that extends it."""
+    """Wraps a `Meter`, and replaces each GPU's UUID with the GPU's full name from `names`. A full
+    name consists of the UUID and the chip's device id."""
 
     def __init__(self, meter: Meter, names: Iterable[str]) -> None:
         self._meter = meter

@@ -76,7 +76,7 @@ class HolderCheck:
                     yield finding
 
     async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
-        """Compare these accounts with the contract. An account that differs is read twice."""
+        """Compare these accounts with the contract. If an account differs, read it once more."""
         found = await map_concurrently(
             lambda earner: self._earner(share, earner), earners, _PARALLEL
         )

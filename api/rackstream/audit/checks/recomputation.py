@@ -121,8 +121,8 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
 
 
 def _check(hour: ClusterHour, gpus: GpuSet, batch: SampleBatch) -> None:
-    """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. The
-    second check covers only the epoch's own samples: a GPU may have had another agent before."""
+    """Check that a batch belongs to the cluster, and has no sample of another agent's GPU. Samples
+    from outside the epoch are not checked, because the GPU may have had another agent then."""
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
     start_ms, end_ms = epoch_window_ms(hour.epoch)

@@ -41,8 +41,8 @@ class PaymentTotals:
 
     Attributes:
         repeats: Number of requests that were sent again.
-        cut_off_usd6: Charges for answers that a gateway crash interrupted. If no request was
-            repeated, this is 0, so that an unexplained charge fails the check.
+        cut_off_usd6: Charges for answers that a gateway crash interrupted. It is set to 0 if no
+            request was repeated: an extra charge then has no explanation, and must fail the check.
         taken_usd6: The amount collected from vouchers, or paid by x402 and used.
         batches: Number of batches that collected or settled the payments.
     """

@@ -93,7 +93,8 @@ class LoanModel:
         return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
 
     def owed(self, now: int) -> int:
-        """Return principal plus interest. Waterfall payments reduce it only once `book` has run."""
+        """Return the principal and interest still owed. A payment from the waterfall is subtracted
+        only after `book` has been called."""
         return self.interest_at(now) + self.service.lent_usd6 - self.booked - self.prepaid
 
     def is_in_default(self, now: int) -> bool:
@@ -134,7 +135,8 @@ class LifeModel:
     """The holders' shares, in 10⁻⁶ of a share."""
     loans: list[LoanModel] = field(default_factory=list)
     cushion_usd6: int = 0
-    """The target size of a reserve for operating cost and debt service. No contract has one."""
+    """The target size of a reserve for operating cost and debt service. This reserve exists only in
+    the model, not in the contracts."""
     hours: int = 0
     energy_wh: int = 0
     available_gpu_seconds: int = 0
@@ -158,7 +160,8 @@ class LifeModel:
     # -------------------------------------------------------------- operating cost
 
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
-        """Report the next `hours`, each using `energy_wh`. GPUs that are down cost only energy."""
+        """Report the next `hours` hours, each of which uses `energy_wh`. The operator is not paid
+        for the time of the `down_gpus` GPUs that are down, but all energy is paid for."""
         self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
         self.hours += hours
         self.energy_wh += hours * energy_wh
@@ -227,8 +230,9 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Credit the holders at once. The contract pays by the second, but the totals are the same
-        once the stream has ended, and callers read them only then."""
+        """Credit the holders with the whole amount at once. The contract instead pays it out second
+        by second. Both give the same totals after the payout ends, and callers read them only
+        then."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)

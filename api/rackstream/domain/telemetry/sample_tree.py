@@ -44,8 +44,8 @@ class NodeTree:
     def proof(
         self, sample: Sample, node_roots: Iterable[Digest], shard_roots: Iterable[Digest]
     ) -> list[Digest]:
-        """The proof from a sample to the cluster's root, given the roots of all nodes in its shard
-        and of all shards. Raises NotFound."""
+        """Build the Merkle proof from a sample to the cluster's root. `node_roots` are the roots of
+        all nodes in the sample's shard. `shard_roots` are those of all shards. Raises NotFound."""
         reading, shard = MerkleTree(self._leaves.get(sample.at_ms, ())), MerkleTree(node_roots)
         return [
             *reading.proof(sample_leaf(sample)),

@@ -60,8 +60,8 @@ class Exclusion(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Lot:
-    """A running auction and its leading bid (IAuction.Lot). If a default forced the auction,
-    `facility` is that loan. It is None if the sale is voluntary."""
+    """A running auction and its leading bid (IAuction.Lot). `facility` is the loan whose default
+    forced the auction, or None if the sale is voluntary."""
 
     bidder: Address
     ends_at: int

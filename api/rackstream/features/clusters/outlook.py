@@ -66,7 +66,8 @@ class Forecast:
 
     @property
     def document(self) -> bytes:
-        """The forecast as TOML, to publish with an offering. Empty unless the issuer stated it."""
+        """Encode the forecast as TOML, to be published with an offering. The result is empty if the
+        issuer stated no forecast."""
         text = (
             "# The issuer's forecast\n[forecast]\n"
             f'price = "{PER_GPU_HOUR.show(self.price_usd6)}"\n'
@@ -232,7 +233,8 @@ def offered_outlook(
     loans: Sequence[LoanLimits],
     forecast: Forecast | None,
 ) -> Outlook:
-    """Compute an offering's outlook. `sold` has the fewest and most whole shares that can be sold.
+    """Compute an offering's outlook. `sold` is the minimum and maximum number of whole shares that
+    the offering can sell.
 
     The outlook assumes that the cluster borrows as much as the terms allow, and that shares pay for
     the rest of the hardware.

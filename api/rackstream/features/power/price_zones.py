@@ -19,7 +19,8 @@ _SYNONYMS: Final = {
     "MEZ": "CET", "MESZ": "CEST",
 }  # fmt: skip
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
-"""Abbreviations that follow summer time, as Nord Pool uses them. All others are fixed offsets."""
+"""Time zone abbreviations that also stand for the zone's summer time, as in Nord Pool's files.
+Every other abbreviation means a fixed offset from UTC."""
 
 _PLACE: Final = re.compile(r"[A-Z]\w+(?:/[A-Z][\w+-]+)+")
 _SPELLED: Final = re.compile(r"(?<!Australian )([ECMP])[a-z]+ ([SDPE])[a-z]+ Time")

@@ -39,7 +39,8 @@ class Notices(Protocol):
         """A party's protections, for the macros of `notice_macros.html`."""
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None) -> list[str]:
-        """Word the clusters' notices and protections as terms that a user reads before signing."""
+        """Return the clusters' notices and investor protections, as lines to show before
+        signing."""
 
 
 class Site:
@@ -92,9 +93,10 @@ class Site:
         index_block: int | None = None,
         **values: object,
     ) -> HTMLResponse:
-        """Render a template as a page. Caching is forbidden, as its amounts grow by the second.
+        """Render a template as a page. Caching is forbidden, because amounts grow every second.
 
-        The footer names two blocks: that of `reading`, and `index_block` for the indexed figures.
+        The footer shows the block of `reading`, and the block of the indexed figures,
+        `index_block`.
         """
         now = None if reading is None else max(self.clock.now_ms() / 1_000, reading.block.time)
         text = self.render(template, now=now, reading=reading, index_block=index_block, **values)

@@ -122,7 +122,7 @@ class Peer:
         return _lines(await self._get(path, limit=MAX_LINES_BYTES, body=b"".join(roots)))
 
     async def declarations(self, cluster_id: ClusterId, epoch: Epoch, shard: int) -> list[bytes]:
-        """Download the batches in which a shard's agents say they sent all the epoch's samples."""
+        """Download the batches in which a shard's agents declare the epoch complete."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/declarations"
         return _lines(await self._get(path, limit=MAX_LINES_BYTES))
 

@@ -193,8 +193,8 @@ class ReportQueries:
     async def _ends(
         self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
-        """Return a GPU's first and last sample from its time in service in the epoch. So all energy
-        that was counted between the two belongs to this epoch."""
+        """Return the first and last sample that a GPU took in the epoch while it was in service.
+        All energy counted between these two samples belongs to this epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)

@@ -1,7 +1,7 @@
-"""Finds the lines of a statement that are already paid. The chain has their references' hashes.
+"""Finds a statement's paid lines. Each payment on chain has the hash of its line's reference.
 
-A line also counts as paid if the payment used another reference for it: one in different letter
-case, one from another export, or one from the column that release 0.4.0 read references from.
+A line also counts as paid if it was paid under another reference. That reference may differ in
+letter case, come from another export, or come from the column that release 0.4.0 used.
 """
 
 from __future__ import annotations
@@ -75,10 +75,11 @@ def compare(
     top_up: bool = False,
     new: Collection[str] = (),
 ) -> Comparison:
-    """Compare a statement's lines with past payments. Raises Conflict if several match one payment.
+    """Compare a statement's lines with past payments.
 
     With `top_up`, the difference is due if a paid line's amount has grown. A line whose reference
-    is in `new` is never matched with a payment under another reference.
+    is in `new` is never matched with a payment under another reference. Raises Conflict if several
+    lines match the same payment.
     """
 
     def of(reference: str) -> Paid:
