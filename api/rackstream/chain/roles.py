@@ -24,7 +24,7 @@ ARBITER_ROLE: Final = 10 << 32
 DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
 """The role that can replace a cluster's issuer, after a notice period. Only deployments with an
-Offering have this role. Since contract release 0.6.0, an issuer that is a Vehicle is exempt."""
+Offering have this role. Since contract release 0.6.0, this role cannot replace a Vehicle."""
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """The notice period for replacing an issuer, which gives investors time to react."""
 

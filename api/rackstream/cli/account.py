@@ -80,7 +80,7 @@ def list_accounts(is_json: bool) -> None:
 
 
 def _store(alias: str, key: bytes, is_json: bool) -> None:
-    """Write the keystore file, readable by its owner alone. It never replaces another one."""
+    """Write a keystore file that only its owner can read. Never overwrite an existing file."""
     import tempfile
 
     from eth_account import Account

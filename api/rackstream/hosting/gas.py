@@ -89,8 +89,8 @@ def _transfer(name: str, address: Address, wei: int) -> Step:
 
 
 async def refill(client: ChainClient, config: Config) -> Plan:
-    """Top up each service to a week's gas, and the gas account to the weekly cap, from the owner's
-    account. Accounts that still have at least half of their target are skipped."""
+    """Plan top-ups from the owner's account. Each service is filled up to a week's gas, and the gas
+    account up to the weekly cap. An account that still has half of that amount is skipped."""
     steps = [_transfer(name, *lack) for name, lack in (await _lacking(client, config)).items()]
     if cap := config.weekly_cap_wei:
         address = address_in(keystore_of(config.keys, "gas"))

@@ -74,7 +74,8 @@ class Service(Protocol):
 def free_ports(count: int) -> list[int]:
     """Return `count` free ports outside the range that outgoing connections use.
 
-    A port is never returned twice: it may look free only because its server has not started yet.
+    No port is returned twice. A port that was returned earlier may still look free, because its
+    server has not started yet.
     """
     unused = [port for port in _QUIET_PORTS if port not in _given_ports]
     candidates = random.SystemRandom().sample(unused, count + 100)
@@ -319,8 +320,8 @@ class Supervisor:
         self._on_event(f"{service.name} is running again")
 
     def close(self) -> None:
-        """Stop all `Program`s at once. Then stop the other services in reverse order; they go last
-        because the programs need them. If one service fails to stop, the rest are still stopped."""
+        """Stop all `Program`s at once. Then stop the other services, which the programs needed, in
+        reverse order. If one service fails to stop, the rest are still stopped."""
         self._closing.set()
         if self._watcher.is_alive():
             self._watcher.join()

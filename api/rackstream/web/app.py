@@ -223,8 +223,8 @@ def create_app(
 
 
 def _wallet_rpc_url(settings: WebSettings) -> str | None:
-    """Return the node URL for browser wallets: the configured one, if any. The server's own node
-    URL can contain secrets, so it is the fallback only for a local chain on this machine."""
+    """Return the chain node's URL for browser wallets, or None. A configured URL is preferred. The
+    server's own URL can contain secrets, so it is used only for a local chain on this machine."""
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     is_shown = is_local and settings.chain_id == LOCAL_CHAIN_ID

@@ -2,8 +2,8 @@
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
 2. Each deposit into a refinancing must be paid in full to the old loan.
-3. Each bid must be at least 2 % above the previous one, or reach the floor if the previous one was
-   below it. If the cluster is sold, the last bidder must be the buyer, at no less than the floor.
+3. Each bid must be at least 2 % above the previous bid, unless it is the first to reach the floor
+   price. If the cluster is sold, the last bidder must be the buyer, and pay at least the floor.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
    holders. Compare this split with the Vehicle's event and with what each contract received.
 """
@@ -54,7 +54,7 @@ class _Financing:
     """The replayed state of a cluster's loans, by seniority, and of its last auction.
 
     Attributes:
-        owed_at_close: For each loan at the auction's close: its debt plus all income booked so far.
+        owed_at_close: Each loan's debt when the auction closed, plus the income it had booked.
         stated: The Vehicle's ClusterWoundUp event, which states how the price was split.
     """
 

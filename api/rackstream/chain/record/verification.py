@@ -147,8 +147,8 @@ async def past_transaction(
 ) -> Mapping[str, Any] | None:
     """Fetch a transaction as JSON-RPC returns it; None if it is not found.
 
-    Nodes find only recent transactions by hash (geth: those of 2,350,000 blocks), but keep old
-    blocks. So `block` is searched as a fallback. Raises HistoryMissing if the node lacks it too.
+    A node finds only recent transactions by hash (geth: the last 2,350,000 blocks). So `block`
+    itself is searched as a fallback. Raises HistoryMissing if the node lacks that block.
     """
     try:
         if found := await client.request("eth_getTransactionByHash", [tx_hash]):

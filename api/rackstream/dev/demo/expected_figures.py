@@ -5,10 +5,10 @@ detect bugs in that module. No agent or reporter is involved. The rules are:
 
 - A container is in service from its first to its last sample.
 - An epoch's figures use its own samples and those of the 300 seconds before it.
-- A sample is valid until the next one if that follows within 1.5 sampling intervals, otherwise for
-  one interval. The last sample used for an epoch is valid for one interval.
+- A sample is valid until the next sample, if the gap is at most 1.5 sampling intervals. Otherwise
+  it is valid for one interval. So is the last sample used for an epoch.
 - Power rises linearly with use, from idle to peak. A counter sums the energy in whole millijoules.
-  An epoch's energy is the counter's increase at each of its samples, since the last sample used.
+  Each sample in an epoch adds the counter's increase since the previous sample that is used.
 """
 
 from __future__ import annotations

@@ -24,8 +24,8 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """A vote on a proposal by the largest holder. The two largest holders vote yes, the third votes
-    no, and the rest abstain. If `refuses` is set, those three votes are reversed."""
+    """A vote on a proposal that the largest holder makes. The two largest holders vote yes, and the
+    third votes no. The others do not vote. If `refuses` is set, the three votes are reversed."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Draws a scenario's chart: who got the cash, debt, debt service coverage, and income per share."""
+"""Charts a scenario's debt, debt service coverage, income per share, and recipients of cash."""
 
 from __future__ import annotations
 

@@ -63,8 +63,8 @@ _WEIGHTS: Final = (40, 25, 20, 10, 5)
 """Each investor's part of the offering, in per cent."""
 
 OPEN_DAYS, DELIVERY_DAYS, LATEST_DAYS = 30, 60, 100
-"""The offering is open for OPEN_DAYS. Counted from its close, the GPUs arrive after DELIVERY_DAYS,
-and the delivery deadline is after LATEST_DAYS."""
+"""The offering is open for OPEN_DAYS. The GPUs arrive DELIVERY_DAYS after it closes. The delivery
+deadline is LATEST_DAYS after it closes."""
 
 _REPORTER: Final = dev_accounts.REPORTERS[0]
 _NOTICE_DAYS: Final = 8

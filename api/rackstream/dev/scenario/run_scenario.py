@@ -54,8 +54,9 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Whether to show what a reserve for payments would have changed. That matters only if rent is
-    paid in advance. The comparison cannot model a sale, a cash sweep, an outage or a vote."""
+    """Whether to show how a payment reserve would have changed the outcome. Such a reserve matters
+    only if rent is paid in advance. The comparison is also left out if the scenario has a sale, a
+    cash sweep, an outage or a vote, because it cannot model these."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

@@ -1,13 +1,14 @@
 """Compares the dollars that a cluster received with the value of its busy GPU-hours.
 
 1. Each payment is assigned to the days that it is for, in proportion to their busy time.
-2. A day's busy time is the reported one. It is raised if the day's energy use shows more work.
+2. Each day's busy time comes from the reports. It is raised if the energy use shows more work.
 3. The compared period begins 71 days ago. Income for the last 41 days may not have arrived yet, so
    the comparison is repeated with each of those days as the period's end.
 4. The result is `matches` if, in one of these periods, income reaches 60 % of the expected rent
-   (`Yardstick`). Otherwise it is `low`, or `unchecked` if under three days' income is due yet.
+   (`Yardstick`). Otherwise it is `low`, or `unchecked` if less than three days' income is due.
 
-The start never varies. If it did, one good month could make a cluster pass for several months.
+All these periods begin on the same day. Otherwise, one good month could let a cluster pass the
+check for several months.
 """
 
 from __future__ import annotations
@@ -135,7 +136,8 @@ def income_days(
 
 
 def _days_of(payment: Payment, first: Epoch) -> range:
-    """Return the days that a payment is for. Income from outside defaults to the last 30 days."""
+    """Return the days that a payment is for. If income from outside states no period, it is for the
+    last 30 days."""
     stop = payment.epoch // 24 + 1
     start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
@@ -146,8 +148,9 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
     """Check whether the income in `days` is as high as `yardstick` predicts.
 
-    If `yardstick` is None, compare with the cluster's own income in the month before. That can show
-    a fall in income, but not that it was always too low. So the result is then never `matches`.
+    If `yardstick` is None, compare with the cluster's own income in the month before. That
+    comparison can reveal a fall, but it misses income that was always too low. So without a
+    yardstick, the result is never `matches`.
     """
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)

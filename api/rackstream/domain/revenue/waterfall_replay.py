@@ -43,7 +43,8 @@ class CostTerms:
 
     def cost(self, epochs: int, energy_wh: int, gpu_seconds: int | None = None) -> Fraction:
         """Compute the cost of `epochs` whole epochs. `gpu_seconds` is the GPU time to pay for; the
-        default is all GPUs, all the time. That time and the energy are capped at their maximum."""
+        default is all GPUs, all the time. GPU time and energy are capped at what the terms
+        allow."""
         seconds = epochs * EPOCH_SECONDS
         energy = min(Fraction(energy_wh), self._max_energy_wh(seconds))
         registered = self.gpu_count * seconds
@@ -197,9 +198,9 @@ class WaterfallReplay:
     def next_reserve_epoch(self, at: int) -> Epoch:
         """Return the epoch whose reserve terms the contract would switch to at time `at`.
 
-        Normally this is the first epoch whose energy can still change. If the operator is paid for
-        available time, it is the first epoch without final figures, if that is earlier. The reason
-        is that a late report can still add cost to such an epoch.
+        Normally this is the first epoch whose energy can still change. But if the operator is paid
+        for available time, a late report can still add cost to any epoch without final figures. In
+        that case, the first epoch without final figures is returned if it is earlier.
         """
         resolved = self._resolved(at)
         if self.pays_available_only:
@@ -251,7 +252,7 @@ class WaterfallReplay:
         return cost
 
     def _reserve_share(self, amount_usd6: int) -> tuple[int, int]:
-        """Return the reserve's part of an amount, and the remainder in 1/10,000 of a unit."""
+        """Return the reserve's part of an amount, and the rounding remainder in 10⁻¹⁰ dollars."""
         terms = self._reserve_terms or self.terms_at(self.first_epoch)
         share, remainder = divmod(
             amount_usd6 * terms.reserve_share_bps + self._reserve_remainder, BPS

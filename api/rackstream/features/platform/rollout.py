@@ -81,8 +81,8 @@ def require_test_network(chain_id: int, advice: str) -> None:
 
 
 async def choose_stablecoin(platform: Platform, named: Address | None, test_dollar: bool) -> None:
-    """Validate the user's choice of stablecoin, and put it in the deployment record. If there is
-    none, `deploy` later creates a test dollar. Raises DeploymentError for a forbidden choice."""
+    """Validate the user's choice of stablecoin, and record it. If no stablecoin is recorded,
+    `deploy` later creates a test dollar. Raises DeploymentError for a forbidden choice."""
     deployment, chain_id = platform.deployment, platform.chain_id
     recorded = deployment.stablecoin
     if named is not None:
@@ -174,7 +174,6 @@ def creation(platform: Platform, name: str, deployer: Address, treasury: Address
 
 
 async def has_roles(platform: Platform) -> bool:
-    """Whether the deployment's initial roles have been granted."""
     if not platform.deployment.find("ClusterRegistry"):
         return False
     return await platform.authority.has_role(roles.CLUSTER_REGISTRY_ROLE, platform.registry.address)

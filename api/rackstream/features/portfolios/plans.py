@@ -47,7 +47,8 @@ MAX_PREMIUM_PERCENT: Final = 100_000
 OFFERS_A_CLUSTER: Final = 10
 
 _AVOIDED: Final = (Kind.DEFAULT, Kind.AUCTION, Kind.OBJECTION, Kind.FAILED_OFFERING)
-"""A cluster with such a notice is skipped, because its book value is a poor guide to its return."""
+"""A cluster with a notice of one of these kinds is skipped, because its book value is then a poor
+guide to its return."""
 
 _MIN_LIFE_SECONDS: Final = 600
 """Offers that expire sooner than this are skipped, since the buyer needs time to sign."""
@@ -110,7 +111,8 @@ class Proposal:
 
     @property
     def sufficient_cap_percent(self) -> int | None:
-        """The cap per operator that would let the whole budget be spent; None if no rise helps."""
+        """Return the cap per operator that would allow spending the whole budget. Return None if
+        raising the cap would not help."""
         operators = {cluster.operators for cluster in self.takes}
         cap = -(-100 // len(operators)) if operators else 0
         return cap if cap > self.purchase.cap_percent else None
@@ -244,8 +246,8 @@ class PurchasePlanner:
     async def _supply(
         self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
-        """Collect the cheapest offers that the buyer can take in a cluster, or say why it is
-        skipped."""
+        """Collect the cheapest offers that the buyer can take in a cluster. If the cluster must be
+        skipped, return the reason instead."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
         for notice in await self._reader.accounts.notices.read(reading, cluster.id):

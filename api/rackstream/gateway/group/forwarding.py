@@ -36,7 +36,7 @@ from rackstream.store.processes import LEAD, partition_of
 _log = structlog.get_logger(__name__)
 
 OWNER_SECONDS: Final = 30.0
-"""How long a request waits for its partition to get an owner. This outlasts a failover."""
+"""How long a request waits for its partition to get an owner. A failover takes less time."""
 
 _RETRY_SECONDS: Final = 0.1
 

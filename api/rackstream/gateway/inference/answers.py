@@ -137,7 +137,7 @@ def output_texts(choice: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def begun_calls(choice: Mapping[str, Any]) -> int:
-    """Count the tool calls that begin in a choice, which are those with a function name."""
+    """Count the tool calls that begin in a choice. A call begins where its function is named."""
     output = choice.get("delta") or choice.get("message")
     calls = output.get("tool_calls") if isinstance(output, Mapping) else None
     functions = [
@@ -151,8 +151,8 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
 def request_error(status: int, body: bytes) -> RequestError | None:
     """Parse a model server's error response. Return None unless the request caused the error.
 
-    The customer must not see other errors. Another server may still answer the request, and the
-    error's body may reveal details of the operator's network.
+    The customer must not see errors with other causes, for two reasons. Another server may still
+    answer the request. Also, the error's body may reveal details of the operator's network.
     """
     try:
         shape = from_json(body)

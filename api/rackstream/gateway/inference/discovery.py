@@ -27,7 +27,6 @@ _PAYMENTS: Final = (PAYMENT_SIGNATURE_HEADER, "x-payment", "authorization", "x-a
 
 
 def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:
-    """The body of a short request."""
     name, question = _QUESTIONS[endpoint]
     return {"model": model, name: question}
 

@@ -1,7 +1,8 @@
 """Limits the concurrent requests to each model server, and queues the excess.
 
-Payers take turns, so a payer with many requests delays each request of another payer by one turn at
-most. If the queue is full, the payer with the most queued requests loses the newest one.
+Payers take turns. So even a payer with many requests delays another payer's request by at most one
+turn. If the queue is full, the newest request of the payer with the most queued requests is
+dropped.
 """
 
 from __future__ import annotations

@@ -34,7 +34,8 @@ _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 repeated command builds the same call, although the debt has grown in the meantime."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""If a loan has at least this many periods, a new cluster's income need not cover its payments."""
+"""A new cluster may take a loan of at least this many periods even if its income does not yet cover
+the payments."""
 
 
 @dataclass(frozen=True)

@@ -55,8 +55,9 @@ class ClusterLending:
 class ShareLoanCache:
     """Caches offers and loans per block. A deployment without ShareLoans has neither.
 
-    Loans are ordered by urgency: in auction, called, offered for sale by the borrower, otherwise
-    open, and repaid. All methods raise the errors of `ChainClient.request`.
+    Loans are ordered by urgency. Loans in auction come first, then called loans, then loans that
+    the borrower offers for sale, then other open loans, and finally repaid loans. All methods raise
+    the errors of `ChainClient.request`.
     """
 
     def __init__(self, platform: Platform, market: ShareOfferReader) -> None:
