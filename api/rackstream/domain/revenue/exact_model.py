@@ -161,7 +161,7 @@ class LifeModel:
 
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
         """Report the next `hours` hours, each of which uses `energy_wh`. The operator is not paid
-        for the time of the `down_gpus` GPUs that are down, but all energy is paid for."""
+        for the time of the `down_gpus` GPUs that are down. Their energy still counts."""
         self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
         self.hours += hours
         self.energy_wh += hours * energy_wh
