@@ -27,8 +27,7 @@ SECOND_RENT_USD6 = 1_600_000
 """The price of a GPU-hour in the second cluster, for its customers and in its offer."""
 
 _MAX_SHARES = 100_000
-"""The most whole shares in one offer, so that a small cluster's seller has enough for two
-offers."""
+"""The most whole shares in one offer, so that even a small cluster's seller can post two offers."""
 
 _MAKER = dev_accounts.SHARE_LENDER
 _MAKER_FUNDS_USD6 = 100_000 * USD
