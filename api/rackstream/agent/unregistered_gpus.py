@@ -37,7 +37,8 @@ ANSWER_SECONDS = 5.0
 """Timeout for fetching a reporter's GPU list. It is short, because sampling waits meanwhile."""
 
 CLOCK_TOLERANCE_MS = 60_000
-"""How far a reporter's clock may lag. It can serve the last hour's GPU list for this long."""
+"""How far a reporter's clock may lag. For this long after an hour begins, a reporter may still
+serve the previous hour's GPU list."""
 
 
 async def request_gpus(

@@ -11,8 +11,8 @@ from rackstream.types import Address, ClusterId
 
 
 class Seller(NamedTuple):
-    """The contracts that sell a cluster. Before release 0.4.0, a Vehicle has no Auction, and pays
-    out the price itself."""
+    """The contracts that sell a cluster. Before release 0.4.0 there is no Auction contract, and the
+    Vehicle itself pays out the sale's proceeds."""
 
     vehicle: Contract
     auction: Contract | None

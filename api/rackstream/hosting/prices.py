@@ -53,7 +53,8 @@ def describe(sale: Sale) -> Iterator[str]:
 async def write_fleet(
     run: Run, config: Config, cluster_id: int, servers: list[tuple[Sale, ModelServer]]
 ) -> None:
-    """Write the fleet file. Sign a price if it is new, has changed, or was signed 6 months ago."""
+    """Write the gateway's fleet file, which lists the model servers and their signed prices. Sign
+    each price that is new, has changed, or was last signed at least 6 months ago."""
     now = await run.platform.now()
     known = {signed.quote.model: signed for signed in fleet_file.read_quotes(config.fleet)}
     quotes: dict[str, SignedQuote] = {}

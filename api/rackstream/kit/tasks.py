@@ -92,7 +92,7 @@ class TaskFinder:
     """The pause between two searches, by the chain's clock."""
 
     LOOP: ClassVar[str] = "search"
-    """The name of the loop that runs `search`. Finders with the same name run one at a time."""
+    """The name of the loop that runs `search`. Finders that share a loop run one at a time."""
 
     def __init__(self, context: TaskContext) -> None:
         self.context = context

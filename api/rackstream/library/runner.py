@@ -71,8 +71,9 @@ class Runner:
 
 
 def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any]:
-    """Parse Python arguments with a command's own CLI parser, so that both accept the same values.
-    For example, amounts are in dollars. `options` are the flags. `cluster_id` is skipped."""
+    """Parse Python arguments with a command's own CLI parser. The library and the CLI therefore
+    accept the same values, such as amounts in dollars. `options` become the command's flags. The
+    command's `cluster_id` parameter is not parsed here."""
     words, flags = [], {parameter.name: parameter.opts[0] for parameter in verb.own}
     for name, given in options.items():
         flag = flags.get(name, f"--{name.replace('_', '-')}")

@@ -1,8 +1,8 @@
-"""`rackstream oracle worker`: a further process that accepts samples for a reporter.
+"""`rackstream oracle worker`: an extra process that accepts samples for a reporter.
 
-It needs the reporter's database and a node, but no key. It keeps no state, so any number of workers
-can run behind a load balancer, and each can be killed at any time. The reporter itself owns and
-migrates the database.
+A worker needs the reporter's database and a chain node, but no key. It keeps no state, so any
+number of workers can run behind a load balancer, and each can be killed at any time. The reporter
+itself owns and migrates the database.
 """
 
 from __future__ import annotations

@@ -83,7 +83,7 @@ class EarnedDay:
 @dataclass(frozen=True, slots=True)
 class Payout:
     """One payment on a statement, in 10⁻⁶ dollars. `paid_to` is the recipient: the holder, their
-    payee or their loan wallet. For interest that the holder paid, it is the lender."""
+    payee or their loan wallet. If the holder paid interest, the recipient is the lender."""
 
     at: datetime
     share: Share
@@ -186,7 +186,6 @@ class Year:
         return [first + timedelta(days=number) for number in range(count + 1)]
 
     def begin_of(self, day: date) -> int:
-        """The Unix second at which a day begins."""
         return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp())
 
     def contains(self, at: int) -> bool:

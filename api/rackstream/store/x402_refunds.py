@@ -33,10 +33,8 @@ _IS_OWED: Final = and_(
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """A refund that the gateway owes: the unused part of an x402 payment, in 10⁻⁶ dollars.
-
-    `from_block` is the block at which the payment was accepted. A refund cannot be any earlier.
-    """
+    """A refund that the gateway owes: the unused part of an x402 payment, in 10⁻⁶ dollars. The
+    payment was accepted at `from_block`, so its refund cannot be in an earlier block."""
 
     payer: Address
     nonce: Digest
@@ -89,7 +87,6 @@ class RefundStore:
         return unsent + await self._sum(exact_refunds.c.amount_usd6, unconfirmed)
 
     async def formed_since_usd6(self, at_ms: int) -> int:
-        """The total of refunds created since `at_ms`."""
         return await self._sum(exact_refunds.c.amount_usd6, exact_refunds.c.formed_at_ms > at_ms)
 
     async def form(self, debt: Debt, calldata: bytes, from_block: int, at_ms: int) -> None:

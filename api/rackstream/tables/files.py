@@ -24,7 +24,8 @@ MAX_BYTES: Final = 10**10
 """The maximum size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
-"""The maximum length of a line. A longer line is cut into rows, which fail the cell count check."""
+"""The maximum length of a line. A longer line is split into several rows. These rows are then
+refused, because they have the wrong number of cells."""
 
 _SNIFFED_BYTES: Final = 512
 _GZIP: Final = b"\x1f\x8b"
@@ -83,7 +84,7 @@ def open_tables(
 
 
 def _only_csv(file: BufferedReader) -> BufferedReader | None:
-    """Open the CSV file inside a zip archive. None unless the archive has only that file."""
+    """Open the CSV file in a zip archive. Return None unless it is the archive's only file."""
     # Leave damage, passwords and unknown compression to the workbook reader to report.
     with suppress(zipfile.BadZipFile, RuntimeError, ValueError):
         archive = zipfile.ZipFile(file)
@@ -126,7 +127,7 @@ def _unpacked(file: BufferedReader) -> BufferedReader | gzip.GzipFile:
 
 
 def _check_size(content: BufferedReader | gzip.GzipFile) -> None:
-    """Refuse an oversized file before parsing. Counting its lines is about 50 times as fast."""
+    """Refuse an oversized file early. Counting lines is about 50 times as fast as parsing them."""
     size = rows = 0
     # Damage is reported later, by the pass that knows the row.
     with suppress(*_DAMAGED):

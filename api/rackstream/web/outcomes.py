@@ -205,7 +205,8 @@ async def get_outcome(
     nonce: int = 0,
 ) -> Response:
     """Report the result of the call (`to`, `data`), which a wallet sent as `tx_hash`. While the
-    call is pending, the answer has only `since`: the next request searches after that block."""
+    call is pending, the answer has only the block number `since`. The browser's next request
+    searches the blocks after that one."""
     platform = site_of(request).platform
     client, since = platform.client, since_block(request)
     call = await _parse_call(
@@ -253,9 +254,9 @@ async def get_obstacle(request: Request, address: str, calls: str) -> Response:
 async def _is_cancelled(
     client: ChainClient, sender: Address, nonce: int, since: int, last: int
 ) -> bool:
-    """Whether the wallet cancelled the call after block `since`. To cancel, a wallet spends the
-    nonce on an empty transaction to itself. If some other transaction used the nonce, the call may
-    just be queued behind that one."""
+    """Whether the wallet cancelled the call after block `since`. A wallet cancels by using the
+    call's nonce for an empty transaction to itself. Any other transaction with that nonce is no
+    cancellation: the call may just be queued behind it."""
     if await client.nonce_of(sender, last) <= nonce:
         return False
     while since + 1 < last:
@@ -352,8 +353,8 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """Select the events of the loan that the event `own` is about, and any deferred payments to
-    that loan's lenders. If `own` is not about a loan against shares, return it alone."""
+    """Select the events that concern the same loan as the event `own`. Include deferred payments to
+    that loan's lenders. If `own` does not concern a loan against shares, return only `own`."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}

@@ -216,7 +216,8 @@ class NvmlMeter:
         await self._close_if_possible()
 
     async def _read_gpu(self, gpu: _Gpu) -> Reading | str | None:
-        """Return the GPU's reading or an error message; None if this container may not use it."""
+        """Return the GPU's reading or an error message. Return None if this container may not use
+        the GPU."""
         gpu.has_failed = False
         try:
             reading = await gpu.calls.run(gpu.read, self._deadline_seconds)

@@ -1,7 +1,7 @@
 """Compares what gateways collected with what the given receipts charge, in 10⁻⁶ dollars.
 
-The auditor usually has the receipts of only some payers, so each key is checked separately. The
-check of a key is conclusive in any of these cases:
+The auditor usually has the receipts of only some payers, so each session key is checked separately.
+The check of a key is conclusive in any of these cases:
 
 - It has paid no more than its receipts charge.
 - All receipts of the gateway up to this collection are known.

@@ -73,7 +73,8 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
 
 
 def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
-    """Estimate from a day's energy use the minimum busy time that was reported as idle."""
+    """Estimate how many GPU-seconds were reported as idle although the day's energy use shows work.
+    The estimate is a lower bound."""
     excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
     watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
     idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)
@@ -83,8 +84,9 @@ def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
 def sales_doubts(
     available_gpu_seconds: Mapping[Epoch, int], served_at: Iterable[int]
 ) -> Iterator[Doubt]:
-    """Warn if requests were served while, by the final figures, no GPU was available. The hour
-    before must have had none either, because an answer or a sample can span two hours."""
+    """Warn if requests were served in an hour whose final figures show no available GPU. An answer
+    or a sample can span two hours. So the warning is given only if the previous hour had no
+    available GPU either."""
     for epoch, count in sorted(Counter(map(epoch_at, served_at)).items()):
         if available_gpu_seconds.get(epoch) == 0 == available_gpu_seconds.get(Epoch(epoch - 1)):
             text = f"no GPU was available, but receipts show requests: {count:,}"

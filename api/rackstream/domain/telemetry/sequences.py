@@ -17,15 +17,17 @@ RUN_BYTES: Final = _RUN.size
 
 
 class Progress(NamedTuple):
-    """A reporter has an agent's batches up to `sequence`, and so its samples up to `through_ms`."""
+    """How much of an agent's data a reporter has received. The batches are complete up to the
+    number `sequence`, and the samples are complete up to the time `through_ms`."""
 
     sequence: int
     through_ms: int
 
 
 class Run(NamedTuple):
-    """A range of consecutive batch numbers. Each batch declares a time, `throughMs`, up to which
-    all samples are sent. `first_through_ms` is the first batch's, and `through_ms` the highest."""
+    """A range of consecutive batch numbers. Each batch declares a time up to which the agent has
+    sent all samples. `first_through_ms` is the time that the first batch declares. `through_ms` is
+    the latest time that any batch declares."""
 
     first: int
     first_through_ms: int

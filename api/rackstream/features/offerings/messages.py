@@ -32,7 +32,7 @@ STATE_WORDS: Final = {
 
 
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
-    """Explain which holding rule stops the investor from owning `wanted` shares, and its limit."""
+    """Explain which holding rule forbids the investor to own this many shares (`wanted`)."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
             f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"
@@ -94,7 +94,6 @@ class OfferingPage:
 
     @property
     def explanation(self) -> str:
-        """Explain what the state means for the investors' money."""
         terms, totals = self.reading.terms, self.reading.totals
         state = self.reading.state
         if state is OfferingState.OPEN:

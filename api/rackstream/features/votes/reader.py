@@ -29,7 +29,8 @@ from rackstream.kit.caches import cached
 from rackstream.types import BPS, Address, ClusterId
 
 QUORUM_BPS: Final = 2_000
-"""The part of all shares that must vote for or abstain. Mirrors HolderGovernor.QUORUM_BPS."""
+"""The quorum: the fraction of all shares that must either vote yes or abstain. It mirrors
+HolderGovernor.QUORUM_BPS."""
 
 EXECUTION_SECONDS: Final = 14 * SECONDS_A_DAY
 """The time to execute an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
@@ -213,8 +214,9 @@ class VoteReader:
         return Seat(cluster_id, vehicle, governor, share, is_sponsor=governance is None)
 
     async def is_governor(self, account: Address, vehicle: Vehicle, cluster_id: int) -> bool:
-        """Whether `account` is a genuine voting contract for this Vehicle. An old Vehicle's voting
-        contract is its sponsor, whose code the registrar has not verified."""
+        """Whether `account` is a genuine voting contract for this Vehicle. In old releases, the
+        voting contract acts as the Vehicle's sponsor. The registrar does not verify a sponsor's
+        code, so this method does."""
         platform, key = self._platform, (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)

@@ -61,8 +61,8 @@ class RequestPayment(Protocol):
         PaymentRefused."""
 
     async def lock(self, needed: LockNeeded) -> bool:
-        """Lock the payer's funds on chain as `needed`, if the customer has consented. Returns
-        whether `hold` can be tried again. Raises PaymentRefused."""
+        """Lock the payer's funds on chain, if the customer has consented. `needed` describes the
+        lock. Returns whether `hold` can be tried again. Raises PaymentRefused."""
 
     async def prepare(self, work: Work) -> None:
         """Settle the payment now if it could expire before the answer is ready. Called before the

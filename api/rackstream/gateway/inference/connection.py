@@ -11,9 +11,10 @@ from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 
 
 class WhileConnected:
-    """Cancels a `with` block when `disconnected` completes, or after MAX_ANSWER_SECONDS. The value
-    of the `with` is a function that returns whether that time has run out. When the block ends, a
-    coroutine passed as `disconnected` is cancelled; a future is left running.
+    """Cancels a `with` block when `disconnected` completes, or after MAX_ANSWER_SECONDS.
+
+    Entering the block returns a function that tells whether the time has run out. If `disconnected`
+    is a coroutine, it is cancelled when the block ends. If it is a future, it is not cancelled.
 
     Raises:
         ClientDisconnected: The client has closed the connection.

@@ -119,8 +119,9 @@ class VoucherPayment:
         )
 
     def _sign_voucher(self, signer: Signer) -> None:
-        """Sign a voucher for the channel's total spending, plus the amounts that running requests
-        with their own vouchers have reserved. Skip this if an earlier voucher is high enough."""
+        """Sign a new voucher, unless an earlier voucher is high enough. The voucher covers all that
+        the channel has spent. It also covers the amounts reserved for requests that are still
+        running and that brought their own vouchers."""
         channel = self._channel
         needed = channel.spent_usd6 + channel.held_by_vouchers_usd6
         if needed > channel.promised_usd6:

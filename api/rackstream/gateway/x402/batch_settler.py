@@ -92,7 +92,6 @@ class BatchSettler:
         self._included: dict[int, dict[Authorization, _Outcome]] = {}
 
     def wake(self) -> None:
-        """Wake the loop, because there may be new work."""
         self._wake.set()
 
     async def outcome(self, authorization: Authorization, seconds: float) -> AcceptedPayment:
@@ -259,7 +258,6 @@ class BatchSettler:
     # -- recording outcomes -----------------------------------------------------------------------
 
     async def _confirmed_block(self, newest: Block) -> Block:
-        """The newest block with enough confirmations."""
         depth = await depth_of(self.client, self.confirmations)
         return await self.client.block(max(newest.number - depth, 0)) if depth else newest
 
@@ -277,8 +275,9 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Close an unmined batch if it is no longer needed, and return whether it was closed. That
-        happens if its payments have expired, or if somebody else has settled or paid them out."""
+        """Close an unmined batch if it is no longer needed, and return whether it was closed. A
+        batch is not needed if its payments have expired, or if somebody else has settled them. A
+        pending usage report is not needed if the batch's money has already been paid out."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):

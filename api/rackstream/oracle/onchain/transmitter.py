@@ -97,8 +97,8 @@ class Transmitter:
         self._is_idle = not unsettled and call is None
 
     async def has_forgotten(self, first_block: int) -> bool:
-        """Whether the database has lost data. The evidence for that is a report that this account
-        posted on chain, but that the database has no record of."""
+        """Whether the database has lost data. It has if this account posted a report on chain, and
+        the database has no record of sending that report."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.sender.store.signed_with(account, nonce - 1):

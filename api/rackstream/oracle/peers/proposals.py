@@ -68,7 +68,6 @@ class Proposal:
 
     @cached_property
     def report(self) -> Report:
-        """The report that reporters sign and post on chain."""
         return Report(
             self.reporter_set_id,
             self.epoch,

@@ -48,8 +48,8 @@ class Admissions:
         return required_family(spec.gpu_model, self.schedule, epoch) is not None
 
     async def fingerprints(self, cluster_id: ClusterId, epoch: Epoch) -> Callable[[int], list[int]]:
-        """Return a function that maps a shard to a cache key for its result. The key changes
-        whenever a new proof, claim to a chip or manifest could change which GPUs count."""
+        """Return a function that gives the cache key for a shard's result. The key changes with
+        each new proof, chip claim or manifest that could affect which GPUs count."""
         if not await self.are_needed(cluster_id, epoch):
             return lambda _: []
         proofs, claims, manifests = await self.store.counts(cluster_id, epoch)

@@ -40,7 +40,8 @@ def _add_request_id(_logger: object, _method: str, event: EventDict) -> EventDic
 
 
 def configure(level: str, **always: object) -> None:
-    """Set up JSON logging at `level` (debug, info, warning, error). Add `always` to every line."""
+    """Set up JSON logging. `level` is debug, info, warning or error. The other keyword arguments
+    are added as fields to every line."""
     number = logging.getLevelNamesMapping()[level.upper()]
     structlog.configure(
         processors=[

@@ -27,9 +27,11 @@ class NotReady(Conflict):
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
     """Plan to agree to a call, for every office that the sender holds.
 
-    The plan also agrees to related calls. If the supplier is replaced, these stop deposits to loans
-    that still pay the old one. If a loan is opened, they exclude lenders from the share's excluded
-    countries. A valid consent is not sent again, because that would restart the notice period.
+    The plan also agrees to related calls. When the supplier is replaced, the related calls stop
+    deposits to loans that still pay the old supplier. When a loan is opened, the related calls bar
+    lenders from the countries that the share excludes.
+
+    A valid consent is not sent again, because that would restart the notice period.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
