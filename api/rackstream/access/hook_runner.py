@@ -2,7 +2,8 @@
 
 1. Revoke (close) the grants whose lease has ended or has a new holder.
 2. Take GPUs away from the leases that lose them.
-3. Open new grants and update changed ones. A grant waits while another may still have its GPUs.
+3. Open new grants and update changed ones. A grant is delayed while another grant may still have
+   access to the same GPUs.
 
 A grant is saved to disk before it is opened, and deleted only after it is closed. So a restarted
 process knows every grant that may be open. It repeats the hook's `open` for each current grant.

@@ -159,7 +159,7 @@ async def post_application(request: Request) -> OwnApplication:
 
 @public.post("/status")
 async def post_status(request: Request) -> OwnApplication:
-    """Get an application's state. Its code is secret and proxies log URLs, so this is a POST."""
+    """Get an application's state. This is a POST, to keep the secret code out of logged URLs."""
     service, body = _service(request), await _body(request, CodeBody)
     return _own(service, await service.decisions.get(body.code))
 

@@ -148,7 +148,8 @@ class RevenueAuditor(EventReader):
         }
 
     async def lines_before(self, block: int) -> list[Payment]:
-        """List the payments before `block` that each pay a line of an outside-income statement."""
+        """List the payments before `block` that were imported from a statement of outside
+        income."""
         events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 

@@ -28,7 +28,7 @@ class Span:
 
 
 CONFIRMED: Final = Span(24, 12)
-"""The wait until a transaction is final, unless the service's CONFIRMATIONS is set."""
+"""The default wait until a transaction is final. A service's CONFIRMATIONS setting overrides it."""
 
 MAX_LAG: Final = Span(20, 10)
 """How far an RPC node may lag behind the best node and still be used. This is shorter than

@@ -87,7 +87,7 @@ def _judge(number: int, entry: object, nonce: bytes | None) -> _Verdict:
 
 
 def _once_each(verdicts: list[_Verdict]) -> list[_Verdict]:
-    """Refuse each report after a chip's first, so that one chip cannot pass for many GPUs."""
+    """Accept only the first report of each chip, so that one chip cannot pass for many GPUs."""
     first = {verdict.pdi: verdict.number for verdict in reversed(verdicts)}
     return [
         verdict

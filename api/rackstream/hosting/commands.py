@@ -132,7 +132,8 @@ def init(path: Path, **given: Any) -> None:
 
 
 def _check_party(given: dict[str, Any], is_own: bool) -> None:
-    """Reject options that do not fit the role in `--as`. Expand `--platform` to its file's URL."""
+    """Reject options that do not fit the role in `--as`. Expand `--platform` to the URL of the
+    platform file."""
     from rackstream.chain.record.directory import PATH, file_url
 
     party = given["party"]

@@ -128,9 +128,9 @@ class Postgres:
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
         """Prepare a service's database for `account`, the account that the service now signs with.
 
-        The database may belong to another account. With `keeps_rows`, `account` takes it over.
-        Without, it is renamed, so that the service starts empty. Returns the new name, or None if
-        not renamed.
+        The database may belong to another account. If `keeps_rows` is true, `account` takes the
+        database over. Otherwise such a database is renamed, so that the service starts with an
+        empty one. Returns the new name, or None if the database was not renamed.
         """
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None

@@ -3,7 +3,7 @@
 A loan pays both as one amount, so its events are replayed by the rules of `Facility.sol`:
 
 1. A repayment covers interest first. Lenders share it in proportion to their vault shares.
-2. A lender's claim counts as interest up to the unclaimed interest (rounded down), then principal.
+2. A lender's claim first takes the unclaimed interest, rounded down. The rest is principal.
 3. As a check, the replayed interest, principal and claims must equal the contract's figures.
 """
 

@@ -65,9 +65,9 @@ class ProofCheck:
     async def admitted(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, lines: bytes
     ) -> dict[GpuId, str]:
-        """Verify the proofs in `lines`, and return the chip id (PDI) of each of the shard's GPUs
-        that counts. Invalid proofs are ignored. Raises NotFound if the manifest is missing,
-        Unavailable or ChainError."""
+        """Verify the proofs in `lines`, and ignore invalid ones. Return the chip id (PDI) of each
+        proven GPU in the shard. Raises Unavailable, ChainError, or NotFound for a missing
+        manifest."""
         judged = [await self._judged(line, epoch) for line in lines.splitlines()]
         valid = [proof for proof in judged if proof is not None]
         own = [proof for proof in valid if (proof.cluster_id, proof.epoch) == (cluster_id, epoch)]

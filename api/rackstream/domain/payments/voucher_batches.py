@@ -43,7 +43,7 @@ class CollectedPart(NamedTuple):
 
 
 class CollectedEntry(NamedTuple):
-    """An entry of the event VouchersCollected: what a session key paid, and its last 40 bits."""
+    """An entry of the event VouchersCollected. `key_tail` is the session key's last 40 bits."""
 
     payer: Address
     key_tail: int

@@ -34,10 +34,10 @@ class IncomeSources:
         unpaid_gpu_seconds: Busy time that earned neither billed income nor outside income. None if
             this is unknown, because customers paid but the agents report no billable time.
         covered_usd6: Outside income earned in the measured hours, no matter when it was paid.
-        covered_gpu_seconds: Busy time in the periods that outside income was paid for.
+        covered_gpu_seconds: Busy time in the hours in which outside income was earned.
         customers_usd6: What the cluster received from unrelated customers on chain.
         excluded_usd6: Income from related parties, plus outside income above `outside_rate_usd6`.
-        outside_rate_usd6: The outside income that the period would earn at the latest hourly rate.
+        outside_rate_usd6: The latest outside income per hour, multiplied by `hours`.
     """
 
     hours: int

@@ -49,7 +49,7 @@ ANY_PAYMENT_BPS: Final = 2 * BPS
 """Means "no payment limit": no loan can reach it. Loans before release 0.5.0 have this value."""
 
 SPARE_SYMBOL: Final = "REFI"
-"""The token symbol of a spare loan (see `LoanLimits`) starts with this. It has no other mark."""
+"""The prefix of a spare loan's token symbol. Nothing else marks a loan as spare (`LoanLimits`)."""
 
 _MAX_DAY: Final = 2**16 - 2
 """The latest day on which a lock-up can end. The Vehicle reserves day 2¹⁶ − 1 to mean "locked"."""
@@ -390,7 +390,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """Read a running cost's cap, which must be at least `registered`. That is also the default."""
+    """Read a running cost's cap. `registered` is both its minimum and its default."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 

@@ -1,8 +1,9 @@
-"""The keeper applies a scheduled specification once the epoch before its start is resolved.
+"""Keeper tasks that apply a scheduled specification, once the epoch before its start is resolved.
 
-Each unapplied specification makes the next distribution cost more gas. So if many are waiting, the
-keeper books their costs in batches. Before release 0.4.0, the Waterfall contract has no batches.
-There the keeper applies specifications even without income, and warns if many are still waiting.
+Each unapplied specification makes the next distribution cost more gas. If many are waiting, the
+keeper books their running costs in batches. Before release 0.4.0, the Waterfall contract cannot
+book batches. On such a platform, the keeper applies specifications even to clusters without income,
+and warns if many are still waiting.
 """
 
 from __future__ import annotations

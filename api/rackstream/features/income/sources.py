@@ -53,7 +53,7 @@ class Payers:
 
 
 class PayerReader:
-    """Reads and caches the payments that clusters have received, for up to `max_age_seconds`. With
+    """Reads the payments that clusters have received, and caches them for `max_age_seconds`. With
     `finds_payers`, it also identifies who paid for inference, which costs more node requests."""
 
     def __init__(

@@ -42,7 +42,7 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
 """Label and formatter of each specification field whose increase lowers the holders' income."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
-"""A notice of a key's kind is hidden if there is also a notice of the value's kind."""
+"""Maps a kind of notice to the kind that hides it when both are present."""
 
 
 def _see(cluster_id: int, label: str, page: str, command: str) -> Action:

@@ -30,7 +30,7 @@ class Promises(NamedTuple):
 
 class Promise(NamedTuple):
     """One guarantee of the contracts, as text for users. `without` describes the risk in a release
-    that lacks the guarantee. If the risk differs before release 0.4.0, `older` describes that."""
+    that lacks the guarantee. If `older` is set, it replaces `without` before release 0.4.0."""
 
     parties: str
     title: str
@@ -162,8 +162,8 @@ SAFEGUARDS: Final = (
         " this cluster’s offices recover it.",
     ),
 )
-"""Rules that keep officers from bypassing the promises. They came with release 0.6.0, so their
-`without` describes the risk in all earlier releases."""
+"""Rules that keep officers from bypassing the promises. Release 0.6.0 added them. Each rule's
+`without` field describes the risk in all earlier releases."""
 
 _FALSE_RECOVERY: Final = (
     "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"

@@ -42,7 +42,8 @@ _TIMEOUT: Final = httpx.Timeout(60.0, connect=5.0)
 _MAX_NUMBER: Final = 1_000_000_000
 
 _OLLAMA_TEMPLATE_TOKENS: Final = 128
-"""Tokens allowed for a system prompt in Ollama's chat template. A probe would load the model."""
+"""The tokens allowed for a system prompt in Ollama's chat template. This is a fixed estimate,
+because measuring the template would make Ollama load the model."""
 
 _TOOL: Final = {"type": "function", "function": {"name": "f", "description": "", "parameters": {}}}
 

@@ -164,7 +164,7 @@ async def _session(
 
 @routes.page("/receipt")
 async def receipt_form(request: Request) -> Response:
-    """Show the forms for a receipt, or redirect a submitted id to its page."""
+    """Show the forms to look up a receipt. If an id was submitted, redirect to that receipt."""
     query = request.query_params
     if receipt_id := query.get("id", "").strip():
         visitor = f"?{urlencode({'for': query['for']})}" if query.get("for") else ""

@@ -90,7 +90,7 @@ async def curtail(
 
 
 async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailment) -> list[str]:
-    """Describe the most energy that a curtailment can save, and the most that it can refund."""
+    """Describe the most energy that a curtailment can save, and the largest refund to lessees."""
     spec, _ = await platform.registry.spec_at(cluster_id, planned.epochs.start)
     if planned.gpus > spec.gpu_count:
         raise OutOfRange("the number of GPUs", planned.gpus, 0, spec.gpu_count)

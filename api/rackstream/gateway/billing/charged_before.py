@@ -11,7 +11,7 @@ from rackstream.types import ClusterId
 
 
 class ChargedBefore:
-    """The payment of a retried request whose first attempt was already charged. It is free."""
+    """Stands in for the payment of a retry, which is free because the first attempt was charged."""
 
     def __init__(self, receipt: Receipt, cost: Cost, chain_id: int) -> None:
         self._receipt = receipt

@@ -72,7 +72,7 @@ class StreamedAnswer:
         """The bytes for the client. Each piece is recorded before it is yielded."""
 
     def follows(self, sent: bytes) -> None:
-        """Add bytes that were sent before the stream began to the answer's hash in the receipt."""
+        """Include `sent` in the receipt's hash of the answer. These bytes preceded the stream."""
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:

@@ -73,9 +73,10 @@ class Workers:
 
 
 def _keep_freed_memory() -> None:
-    """Make glibc keep freed memory. Getting new pages would take a fifth of a shard's computation.
+    """Make glibc keep freed memory for reuse.
 
-    The trick is to free one block just below 32 MiB. glibc then keeps up to twice that much.
+    Otherwise, getting new pages takes a fifth of the time needed to compute a shard. The trick is
+    to free one block just below 32 MiB. glibc then keeps up to twice that much.
     """
     bytes(31 * 1024 * 1024)
 
