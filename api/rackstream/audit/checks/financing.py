@@ -2,8 +2,9 @@
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
 2. Each deposit into a refinancing must be paid in full to the old loan.
-3. Each bid must be at least 2 % above the previous bid, unless it is the first to reach the floor
-   price. If the cluster is sold, the last bidder must be the buyer, and pay at least the floor.
+3. Each bid must be at least 2 % above the previous bid. If the previous bid was below the floor
+   price, the new bid must reach the floor instead. If the cluster is sold, the last bidder must be
+   the buyer, and must pay at least the floor.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
    holders. Compare this split with the Vehicle's event and with what each contract received.
 """
