@@ -1,4 +1,4 @@
-"""Has GPU chips sign a nonce. It uses NVIDIA's tool `nvattest`, or simulated chips."""
+"""Asks GPU chips to sign a nonce. It uses NVIDIA's tool `nvattest`, or simulated chips."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from rackstream.recordings.simulated_chips import simulated_evidence
 _log = structlog.get_logger(__name__)
 
 Collector = Callable[[bytes, Mapping[str, str]], Awaitable[list[Evidence]]]
-"""A function that has chips sign a nonce. Its second argument maps the wanted chips' ids (PDIs) to
-GPU names. It may return evidence of other chips too. Raises SourceUnavailable."""
+"""A function that asks chips to sign a nonce. Its second argument maps the wanted chips' ids (PDIs)
+to GPU names. It may return evidence of other chips too. Raises SourceUnavailable."""
 
 DEADLINE_SECONDS: Final = 60.0
 _MAX_OUTPUT_BYTES: Final = 64 * 1024 * 1024

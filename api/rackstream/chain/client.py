@@ -43,7 +43,7 @@ PINNED_SECONDS: Final = 120.0
 node then cannot answer with old state. Each such read needs an extra request."""
 
 _HEAD_SAMPLES: Final = 5
-"""How often `catch_up` asks for the newest block. Behind a load balancer, some nodes may lag."""
+"""How many times `catch_up` asks for the newest block, since some load-balanced nodes may lag."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
@@ -60,10 +60,10 @@ _GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 class ChainClient(Providers):
     """Reads from and sends to one chain over JSON-RPC, preferring the nodes at `urls` in order.
 
-    A node that lacks the creation event of the contract `origin` is known to have lost old events.
-
-    Long-running services set `is_following`, so that reads of `latest` wait for an up-to-date node.
-    They must also re-read the last `lag_blocks` blocks, whose events a lagging node may omit.
+    To test whether a node has lost old events, the client asks it for the creation event of the
+    contract `origin`. Long-running services set `is_following`, so that reads of `latest` wait for
+    an up-to-date node. These services must also re-read the last `lag_blocks` blocks, because a
+    lagging node may omit their events.
     """
 
     def __init__(
@@ -201,7 +201,7 @@ class ChainClient(Providers):
         return await self._read("eth_estimateGas", [transaction], integer)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Announce that these events will be read at every block. Only `BatchingClient` reacts."""
+        """Announce that these events will be read at every block. Only `BatchingClient` uses it."""
 
     async def logs(
         self,
@@ -412,8 +412,8 @@ class ChainClient(Providers):
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
-    """Return how many confirmations make a transaction final. If `confirmations` is None, the
-    default wait CONFIRMED is converted to blocks of this chain."""
+    """Return how many confirmations make a transaction final. If `confirmations` is None, return
+    the number of this chain's blocks that the default waiting time (CONFIRMED) takes."""
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
 
 

@@ -46,7 +46,8 @@ MINING_SECONDS: Final = 600
 """The longest time that a command waits for a transaction."""
 
 RESEND_SECONDS: Final = 30
-"""How often a command checks whether the node has dropped a transaction that blocks later ones."""
+"""The interval at which a command checks whether the node has dropped its transaction. A dropped
+transaction blocks all later ones."""
 
 _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
@@ -162,8 +163,8 @@ class Signer:
 
 
 class KeySigner(Signer):
-    """Signs with a private key. `unlock` returns the key; it is called before the first signature,
-    so that nobody types a passphrase before seeing the plan."""
+    """Signs with a private key, which the callback `unlock` returns. The callback runs only when
+    the first signature is needed, so that nobody types a passphrase before seeing the plan."""
 
     def __init__(self, address: Address, unlock: Callable[[], bytes]) -> None:
         super().__init__(address)
@@ -251,10 +252,10 @@ async def send_plan(
 ) -> Sent:
     """Simulate a plan, then send its steps. Raises the errors of `Signer.send`.
 
-    `plan` may be a function that returns a plan. While its plan announces `later` steps, it is
-    called again after the current steps are mined. `deployer`, if given, signs contract creations.
-
-    If `plan.is_independent`, all steps are tried even if one reverts; StepsFailed is then raised.
+    `plan` may be a function that returns a plan. If the returned plan announces `later` steps, the
+    function is called again once the current steps are mined. `deployer`, if given, signs contract
+    creations. If `plan.is_independent`, a step that reverts does not stop the others, and
+    StepsFailed is raised at the end.
     """
     observer = observer or Observer()
     sent, failures = Sent(), []
@@ -312,7 +313,7 @@ async def wait_until_idle(
 async def describe_same_deposit(
     payments: InferencePayments, sender: Address, payer: Address, usd6: int, now: int
 ) -> str | None:
-    """Warn of a repeated deposit: describe an equal deposit of the last 24 hours, or return None.
+    """Return a warning if the sender made the same deposit in the last 24 hours, or else None.
     Older deposits are ignored, so that regular top-ups need no confirmation."""
     client, since = payments.client, now - SECONDS_A_DAY
     newest, blocks = (await client.block()).number, _FIRST_SEARCH_BLOCKS

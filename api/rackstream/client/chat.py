@@ -125,7 +125,6 @@ def _first_model(http: httpx.Client) -> str:
 
 
 def _text_of(event: str, host: str) -> str:
-    """The text in one event of a streamed answer."""
     if event == "[DONE]":
         return ""
     try:

@@ -48,8 +48,8 @@ def connected_chain_id() -> int:
 
 
 def node_url() -> str:
-    """Return the URL of ape's node. Raises ConfigurationError for a WebSocket URL: given only that,
-    ape would send its HTTP requests to a public node instead of the configured one."""
+    """Return the URL of ape's node. Raises ConfigurationError if it is a WebSocket URL. With such a
+    URL, ape would send its HTTP requests to a public node instead of the configured one."""
     provider = chain.provider
     return require_http(str(getattr(provider, "_configured_rpc", None) or provider.http_uri))
 

@@ -43,13 +43,13 @@ class _ReportedAgents(BaseModel):
 
 
 class NodeStateReader:
-    """Reads the state of nodes from the reporters, and caches it for all visitors."""
+    """Asks the reporters for the state of GPU machines, and caches the answer for all visitors."""
 
     def __init__(self, reporter_urls: Sequence[str]) -> None:
         self._urls = reporter_urls
 
     async def read(self, cluster_id: ClusterId, root: bytes, now: int) -> NodeStates | None:
-        """Return the node states for the GPU set `root`; None if no reporter answers."""
+        """Return the states of the machines in the GPU set `root`; None if no reporter answers."""
         return await self._ask(cluster_id, root, now - now % _KEPT_SECONDS)
 
     @cached(_KEPT_CLUSTERS)

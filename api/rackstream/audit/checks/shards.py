@@ -1,9 +1,9 @@
 """Recomputes a cluster's hour shard by shard, so that few shards are in memory at any time.
 
 1. Choose the shards: all, or some at random.
-2. A worker recomputes each shard from its file in the archive. That is not enough if the file is
-   missing or wrong, or if the cluster is attested. The batches and attestation proofs are then read
-   from the audit's folder, or downloaded from a reporter.
+2. A worker recomputes each shard from its file in the archive. If the file is missing or wrong, or
+   if the cluster is attested, the audit needs the batches and attestation proofs. It reads them
+   from its own folder, or downloads them from a reporter.
 3. Add up the shards' figures, and compute the hour's Merkle root. For a shard that was not chosen,
    use the root that a reporter lists.
 """

@@ -56,8 +56,8 @@ RUN_OUT_SECONDS = 2 * 86_400
 RUN_OUT_STEP_SECONDS = 4 * 3_600
 
 CONFIRMATIONS = 32
-"""Blocks until the gateway treats a collection as final. Fewer blocks are mined between two
-checkpoints, so a crash cannot undo a final collection."""
+"""The number of blocks after which the gateway treats a collection as final. The demo mines fewer
+blocks than this between two checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
 """The empty blocks mined after each report, so that the gateway's collections become final."""
 _REQUESTS_A_CHECKPOINT = 100
@@ -101,7 +101,6 @@ class Snapshot:
 
     @property
     def inference_usd6(self) -> int:
-        """The cluster's total income from inference."""
         return self.waterfall.received - self.leased_usd6
 
 
@@ -359,9 +358,10 @@ class DemoScenario:
     async def _until_final(self, epoch: int, selling: asyncio.Task[None]) -> None:
         """Move the clock past the end of `epoch` and wait until its figures are final.
 
-        A proposer may be dead, so the clock keeps advancing, to give the next reporter its turn. It
-        starts to advance only after the task `selling` has ended, or that task's payments would
-        expire. It pauses just before the agents' deadline, so that a slow machine loses no samples.
+        A proposer may be dead, so the clock keeps advancing, to give the next reporter its turn.
+        These further advances wait until the task `selling` has ended, because they would make its
+        payments expire. The clock also pauses just before the agents' deadline, so that a slow
+        machine loses no samples.
         """
         patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
         started = time.monotonic()

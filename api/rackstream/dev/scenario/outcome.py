@@ -13,8 +13,8 @@ class MonthResult:
 
     Attributes:
         income: Paid by customers on the payday.
-        operator, reserve, holders: What each got on the payday. Money that was held in escrow for
-            the operator, but that reports have since released, is subtracted from `operator`.
+        operator, reserve, holders: What each got on the payday. Reports can release money that was
+            held in escrow for the operator. That money is subtracted from `operator`.
         lenders: The amount that each loan got on the payday.
         debts: What each loan is owed.
         coverage_bps: (rent earned − operating cost) ÷ (interest + scheduled principal), in

@@ -253,7 +253,7 @@ class LifePlan:
 
     @property
     def facilities(self) -> tuple[LoanPlan, ...]:
-        """All loans, most senior first. A refinancing loan is second, and starts at zero."""
+        """All loans, most senior first. A refinancing loan comes second, with a principal of 0."""
         if self.refinancing is None:
             return self.loans
         spare = LoanPlan(0, self.refinancing.rate_bps, self.refinancing.payments)

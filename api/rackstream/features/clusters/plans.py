@@ -109,9 +109,9 @@ async def _opening(
 async def chooses_available_only(
     platform: Platform, cluster: ClusterFile, *, has_old_vehicle: bool = False
 ) -> bool:
-    """Whether a new cluster will pay its operator only for available GPUs. That is the default if
-    the contracts support it. Raises Incoherent if they do not, but the cluster's file asks for
-    it."""
+    """Whether a new cluster will pay its operator only for available GPUs. This is the default if
+    the contracts support it. Raises Incoherent if the cluster's file asks for it although the
+    contracts do not support it."""
     can = not has_old_vehicle and await platform.waterfall.pays_available_only(1) is not None
     if cluster.pay_available_only and not can:
         raise Incoherent(

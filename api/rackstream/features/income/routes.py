@@ -125,7 +125,8 @@ async def get_payments(
         bool, Query(description="Also list sales of shares, as the page does.")
     ] = False,
 ) -> PaymentsAnswer:
-    """Lists the newest payments first. A new payment does not shift the pages that follow."""
+    """Lists payments, newest first. A payment that arrives while you page does not shift the
+    pages."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)

@@ -325,8 +325,9 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     """Pay the supplier what is due from the escrow.
 
     An advance is due when the shares are sold, and the rest as GPUs pass the acceptance test. If a
-    test period has ended, the command first records the result. It records a failure only a day
-    after that end, because the GPUs may still pass and a failure restarts the test.
+    test period has ended, the command first records the result. Recording a failure restarts the
+    test. So the command records no failure until a day after the period, in case the GPUs still
+    pass.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import read_offering

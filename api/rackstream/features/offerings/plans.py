@@ -111,8 +111,8 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Raise TransactionRefused if an investor may hold fewer shares than are unsold (`left`). For
-    an order that is too large, this makes the error name the tighter of the two limits."""
+    """Raise TransactionRefused if the holding limit is below the number of unsold shares (`left`).
+    An order that is too large then gets an error that names the lower of these two limits."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -218,9 +218,9 @@ async def evaluate_test(
 ) -> Plan:
     """Plan to record the result of the acceptance test. The plan is empty until the test is due.
 
-    A recorded failure restarts the test. So a failure is recorded one day late, which gives the
-    GPUs that day to pass. If a test has already passed, the plan only records the delivery. Raises
-    Conflict while the supplier is being replaced.
+    Recording a failure restarts the test. So the plan waits a day before it records a failure, and
+    the GPUs can still pass during that day. If a test has already passed, the plan only records the
+    delivery. Raises Conflict while the supplier is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):

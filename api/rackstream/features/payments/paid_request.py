@@ -81,8 +81,7 @@ class PaidRequest:
 
     @property
     def visitor_to_come(self) -> Fraction:
-        """The visitor's part of the income not yet paid to holders, if the visitor keeps its
-        shares."""
+        """The amount that the visitor will still get from this payment, if it keeps its shares."""
         if self.visitor is None or not self.visitor.shares:
             return Fraction(0)
         coming = self.total([Place.WAITING, Place.STREAMING])
@@ -90,7 +89,8 @@ class PaidRequest:
 
     @property
     def listed(self) -> tuple[list[Part], list[Part]]:
-        """Split the payment's parts into those with a row each, and the smallest holders' parts."""
+        """Split the payment's parts into two lists. The first has the parts that get their own
+        table row. The second has the remaining parts, which belong to the smallest holders."""
         holders = [part for part in self.trace.parts if part.place is Place.HOLDER]
         holders.sort(key=lambda part: (self.is_visitors(part), part.amount), reverse=True)
         others = [part for part in self.trace.parts if part.place is not Place.HOLDER]

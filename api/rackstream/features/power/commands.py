@@ -48,7 +48,7 @@ def _zone(_: click.Context, __: click.Parameter, name: str | None) -> ZoneInfo |
 def start_option(
     flag: str = "--start", *, required: bool = False
 ) -> Callable[[Function], Function]:
-    """Return the option for the first hour. It cannot be `--from`, which selects the sender."""
+    """Return the option for the first hour. The name `--from` is taken: it selects the sender."""
     return _hour_option((flag, "from_epoch"), "Start of the first", required)
 
 
@@ -97,7 +97,8 @@ async def bill(run: Run, cluster_id: int, **options: Any) -> None:
 @end_option()
 @bill_options
 async def pay(run: Run, cluster_id: int, **options: Any) -> None:
-    """Refund the cluster what it paid above the supplier's prices. No hour is refunded twice."""
+    """Refund what the cluster paid for electricity above its power supplier's prices. No hour is
+    refunded twice."""
     from rackstream.features.power.reader import REBATE, Payment
 
     found = await _show_bill(run, cluster_id, **options)
@@ -130,7 +131,7 @@ async def curtail(run: Run, cluster_id: int, gpus: int, from_epoch: int, until_e
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="What the grid paid.")
 @start_option(required=True)
 async def pass_on(run: Run, cluster_id: int, usd6: int, from_epoch: int) -> None:
-    """Pay the cluster what the grid paid for a curtailment. Running it again pays nothing."""
+    """Forward the grid's payment for a curtailment to the cluster. A second run pays nothing."""
     from rackstream.features.power.reader import GRID_PAYMENT, Payment, announced_at
 
     if not usd6:

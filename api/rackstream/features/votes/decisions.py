@@ -85,7 +85,8 @@ class DecisionReader:
     block: Block
 
     async def read(self, data: bytes, *, is_open: bool = True) -> Decision:
-        """Describe a proposal's call, which answers a Vehicle's call or asks for a new trustee."""
+        """Describe one call of a proposal. The call either consents or objects to a call of the
+        Vehicle, or asks for a new trustee."""
         outer = VehicleCall(self.vehicle.address, data)
         if request := outer.arguments("HolderGovernor", "requestTrustee"):
             return Decision(

@@ -114,8 +114,9 @@ class ModelInfo:
         return known is not None and known.software in software
 
     async def require_fitting(self, served: ServedModel, request: InferenceRequest) -> None:
-        """Check that the prompt fits into the model's context if the server is Ollama, which would
-        silently truncate it. Raises UpstreamAnswered if it is too long, or UpstreamUnavailable."""
+        """If the server is Ollama, check that the prompt fits into the model's context. Ollama
+        would silently truncate a longer prompt. Raises UpstreamAnswered if the prompt is too long.
+        Can also raise UpstreamUnavailable."""
         known = self._known.get(_key(served))
         if known is None or known.software is not Software.OLLAMA:
             return

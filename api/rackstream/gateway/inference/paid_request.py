@@ -47,7 +47,8 @@ _COUNT_ABOVE_TOKENS: Final = 2_000
 """The server is asked to count a prompt only if it may have more tokens than this."""
 
 _BYTES_PER_TOKEN: Final = 3
-"""Bytes per token, for estimates. English text and code have a little more, so this errs high."""
+"""The assumed bytes per token. English text and code have a few more bytes per token, so the
+estimated token counts are a little too high."""
 
 
 class WholeAnswer(NamedTuple):
@@ -148,8 +149,8 @@ class PaidInference:
         payment: RequestPayment,
         disconnected: Callable[[], Awaitable[None]],
     ) -> WholeAnswer | StreamedAnswer:
-        """Serve the request at the first server that answers. `payment` must hold its cost;
-        `disconnected` returns when the client has closed the connection.
+        """Serve the request at the first server that answers. The request's cost must already be
+        reserved in `payment`. `disconnected` returns when the client has closed the connection.
 
         Raises:
             PaymentRefused: The payment could not be settled.

@@ -35,7 +35,7 @@ _READ_AT_A_TIME: Final = 2
 
 
 class FollowedState(NamedTuple):
-    """A stream's current answer. `news` has the facts in it whose change causes an event."""
+    """A stream's current answer. The stream sends an event only when `news` changes."""
 
     answer: BaseModel
     news: object

@@ -25,8 +25,8 @@ _PARALLEL_FILES: Final = 4
 
 
 class ArchivedBatches(BatchStore):
-    """Reads batches from the database, and then from the archive. In this order, a batch that is
-    moved to the archive between the two reads is found twice, and never missed.
+    """Reads batches from the database first, and then from the archive. This order ensures that no
+    batch is missed. A batch that is archived between the two reads is just found twice.
 
     Methods raise ArchiveUnavailable, or NotFound for a time older than the retention period.
     """

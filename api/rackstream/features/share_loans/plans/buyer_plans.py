@@ -84,12 +84,12 @@ def _not_for_sale(position: LoanPosition) -> str | None:
 
 
 def _max_price(position: LoanPosition) -> int:
-    """Return the buyer's price limit. It allows for interest raising the auction's floor price."""
+    """Return the buyer's price limit. It has a margin, because interest raises the floor price."""
     return max(position.price_usd6, _with_margin(position.floor_usd6))
 
 
 def _with_margin(value: int) -> int:
-    """Add a margin of 0.1 %. Even at the highest rate, that much interest takes eight hours."""
+    """Add a margin of 0.1 %, which covers eight hours of interest even at the highest rate."""
     return value + value // 1_000 + 1
 
 
