@@ -112,7 +112,8 @@ class PayersReader(EventReader):
         return batch.income_by_payer(credits[0].fields["entries"] if credits else [])
 
     async def _settled_ahead(self, closed: DecodedEvent) -> ExactBatch:
-        """Find the x402 batch whose usage was unknown at settlement, and that `closed` now ends."""
+        """Find the x402 batch that the event `closed` completes. The batch was settled earlier,
+        before its usage was known."""
         batch_id = closed.fields["batchId"]
         async for ahead in self._events_newest_first(
             self._settler, ("SettledAhead",), self._start, closed.log.block_number,
@@ -149,7 +150,8 @@ class PayersReader(EventReader):
         return paid
 
     async def _swept_before(self, sweep: LogPosition, newest: int) -> LogPosition:
-        """Return the position of the same gateway's previous sweep, or one before all sweeps.
+        """Return the position of the same gateway's previous sweep. If there is none, return a
+        position that comes before all sweeps.
 
         All calls share one scan of the events. Anyone can create any number of sweeps, so a
         separate scan for each sweep could take hours.

@@ -94,7 +94,8 @@ def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
 class RecentCache(Generic[_Key, _Read]):
     """Caches slow results, and refreshes them in the background once they are `seconds` old.
 
-    During a refresh, callers get the old result. They wait only if it is 10 × `seconds` old.
+    During a refresh, callers get the old result. If that result is 10 × `seconds` old or more, they
+    wait for the new one instead.
     """
 
     def __init__(self, read: Callable[[_Key], Awaitable[_Read]], seconds: float, size: int) -> None:

@@ -9,8 +9,8 @@ Rows may be in any order. Each container in the trace counts as one GPU. The ste
    Containers with a single sample are excluded and listed.
 3. Determine the sampling interval: the most common gap between samples. A container gets its own
    interval if it has at least MIN_OWN_GAPS gaps and more than half of them agree. Otherwise it gets
-   the whole file's interval. Only 1 to 300 s can be registered. A shorter interval is raised to
-   1 s. For a longer one, each sample is repeated to fill the gap.
+   the whole file's interval. A registered interval must be 1 to 300 s. A shorter interval is raised
+   to 1 s. If the interval is longer, each sample is repeated to fill the gap.
 4. Estimate the energy, which traces lack. Power rises linearly with use, from idle to peak. A
    counter sums it over the time that each sample covers (`rackstream.domain.telemetry.figures`).
 """

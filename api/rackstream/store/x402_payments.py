@@ -111,7 +111,8 @@ class AcceptedPayment:
 @dataclass(frozen=True, slots=True)
 class Batch:
     """A batch of x402 payments, settled by one call to the contract `target`. `leaves` are the
-    sorted hashes of their receipts. `root` is the Merkle root; None until the usage is known."""
+    sorted hashes of the payments' receipts. Their Merkle `root` is None until the usage is
+    known."""
 
     id: int
     kind: SettlementKind

@@ -149,7 +149,8 @@ class Header:
         return cls.of(first, columns)
 
     def _with_units(self, row: int, below: Sequence[str]) -> Header:
-        """Treat the row below the header as units, unless a required column has a digit there."""
+        """Take the columns' units from the row below the header. That row is not used if it has a
+        digit in a required column."""
         if len(below) <= max(place.index for place in self.required):
             return self
         cells = "".join(below[place.index].strip(" ()[]") for place in self.required)

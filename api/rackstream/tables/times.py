@@ -104,7 +104,8 @@ class TimeColumn:
 
     If no unit is given, it is inferred from the first number. A date such as 11/12/2023 is
     ambiguous until `layout` or an earlier row shows the order of day and month. Without a unit,
-    1,020 is ambiguous until the decimal mark is known. In comma-separated files, it is the point.
+    1,020 is ambiguous until the decimal mark is known. A comma-separated file is assumed to use a
+    decimal point.
     """
 
     def __init__(
@@ -304,8 +305,9 @@ def _readings(first: str, second: str, last: str) -> dict[str, tuple[str, int, i
 
 
 def _unit_of(number: Decimal, text: str) -> Decimal:
-    """Guess a number's time unit, and return it in microseconds. A spreadsheet's date counts days.
-    Otherwise, take the first of s, ms, µs and ns that gives a time before the year 3000."""
+    """Guess a number's time unit, and return the unit's length in microseconds. The unit of a
+    spreadsheet's date is a day. For other numbers, it is the first of s, ms, µs and ns that gives a
+    time before the year 3000."""
     if _DAY_NUMBER.fullmatch(text.strip()):
         return _DAY_US
     powers = (power for power in (0, 3, 6, 9) if number <= MAX_SECONDS * 10**power)

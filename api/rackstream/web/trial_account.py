@@ -35,7 +35,8 @@ from rackstream.kit.web.wallet import WalletRoute, wallet_answer
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
 _DEPLOYER, _KYC_PROVIDER, _VISITOR = 0, 4, 99
-"""Indexes of accounts in the test mnemonic. `rackstream up` gives accounts 0 and 4 these roles."""
+"""Indexes of accounts in the test mnemonic. In `rackstream up`, account 0 is the deployer and
+account 4 is the KYC provider."""
 
 _GAS_WEI: Final = 10**20
 _ADMITTED_SECONDS: Final = 365 * SECONDS_A_DAY

@@ -371,8 +371,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Check a cluster's reported totals against the totals of some of its shards, which must not be
-    larger. This is also checked for the time that was unavailable, idle or unbilled."""
+    """Check that the totals of some shards (`sample`) do not exceed the cluster's reported totals.
+    The totals include the time that was unavailable, idle or unbilled."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}

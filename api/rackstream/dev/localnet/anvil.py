@@ -119,8 +119,8 @@ class Anvil:
         Args:
             genesis_time: Time of the first block, in Unix seconds. If `state` has a checkpoint,
                 the clock continues from that instead.
-            confirmations: How many blocks behind the newest one clients read. A restart mines this
-                many empty blocks, because the state before the checkpoint's last block is gone.
+            confirmations: Clients read this many blocks behind the newest one. A checkpoint has no
+                state for earlier blocks, so a restart mines this many empty blocks.
         """
         self.port = port
         self.url = f"http://{HOST}:{port}"

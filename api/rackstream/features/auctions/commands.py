@@ -56,7 +56,8 @@ async def enforce(run: Run, cluster_id: int, amount: int, rank: int | None) -> N
 @click.option("--amount", type=SixDecimals(), required=True, help="Your whole bid, in dollars.")
 @again_option
 async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
-    """Bid for a cluster. You pay at once, less any earlier bids that the auction still holds."""
+    """Bid for a cluster. You pay at once. If the auction still holds money from your earlier bids,
+    you pay only the difference."""
     from rackstream.features.auctions import plans
 
     plan = await plans.bid(run.platform, run.address, cluster_id, amount)

@@ -19,7 +19,8 @@ from rackstream.types import BPS, EPOCH_SECONDS
 
 REBATE: Final = "power"
 GRID_PAYMENT: Final = "curtailment"
-"""Marks the grid's payment for a shutdown. Its reference is `curtailment FIRST-LAST` (epochs)."""
+"""Starts the reference of a payment that the power grid made for a shutdown. The whole reference is
+`curtailment FIRST-LAST`, where FIRST and LAST are epochs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +76,6 @@ def period_of(epochs: range) -> str:
 
 
 def kilowatt_hours(kwh: Fraction) -> str:
-    """Format kWh with three decimals, rounded down."""
     whole, part = divmod(int(kwh * 1_000), 1_000)
     return f"{whole:,}.{part:03d}"
 

@@ -67,8 +67,8 @@ async def view_operator(run: Run, operator: Address | None) -> None:
 async def register(run: Run, key: Address, possession: str, bond: int | None) -> None:
     """Register a reporter's key with a bond, or replace the key.
 
-    A new key takes effect at once if the reporter's operator is not in a reporter set. Otherwise it
-    waits for a day; then anybody can activate it with `rackstream reporter set activate`.
+    A new key takes effect at once if the reporter's operator is not in a reporter set. Otherwise
+    anybody can activate the key a day later, with `rackstream reporter set activate`.
     """
     from rackstream.domain.signing.codec import parse_hex
     from rackstream.features.reporters.plans import reporters

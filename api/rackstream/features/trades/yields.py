@@ -2,8 +2,8 @@
 
 1. The income is what the waterfall assigned to the holders in the last 30 days. If the cluster is
    younger, or the database index is unavailable, the period begins when the cluster went live.
-   Income from related parties is deducted. Income from outside the platform counts only up to its
-   latest hourly rate over the period, so that a prepayment does not inflate the yield.
+   Income from related parties is deducted. Income from outside the platform is capped at its latest
+   hourly rate × the period's hours, so that a prepayment does not inflate the yield.
 2. The price is the ask price for $1,000 of shares. Without enough offers there is no price and no
    yield. Past trades are ignored, because anybody can stage a trade for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.

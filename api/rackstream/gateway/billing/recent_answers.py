@@ -69,8 +69,8 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether this process has begun to serve a request with this receipt id. The idempotency
-        key would not tell, because a client can resend one x402 payment under different keys."""
+        """Whether this process has begun to serve a request with this receipt id. Comparing
+        idempotency keys is not enough: a client can resend one x402 payment under another key."""
         return self.name.receipt_id in self._answers.served
 
     def serve(self) -> None:

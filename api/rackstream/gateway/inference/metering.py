@@ -128,7 +128,6 @@ class _Choice:
         return max(self.pieces, self.chars // _CHARS_PER_TOKEN)
 
     def total(self) -> int:
-        """Count the tokens as exactly as possible."""
         if self.count is None or all(len(texts) == 1 for texts in self.texts.values()):
             return self.so_far()
         return sum(self.count("".join(texts)) for texts in self.texts.values())

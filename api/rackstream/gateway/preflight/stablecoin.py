@@ -115,7 +115,8 @@ class Dollars:
             yield good("inflow", "deposits and income are not paused")
 
     async def _refunds(self, day_usd6: int) -> Finding:
-        """Check that the gateway's balance can refund x402 payments that somebody else settled."""
+        """Check that the gateway's balance covers a day's refunds. The gateway refunds the unused
+        part of each x402 payment that somebody else settled."""
         own = await self._coin.balance_of(self._account)
         has, limit = exact_dollars(own), exact_dollars(day_usd6)
         text = f"the gateway has {has} for refunds of at most {limit} a day"

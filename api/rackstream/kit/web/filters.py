@@ -32,7 +32,7 @@ def percent(part: int, whole: int) -> str:
 
 
 def span(seconds: int) -> str:
-    """A length of time in days or hours, with a decimal if it needs one, rounded down."""
+    """Format a duration in days or hours, rounded down. One decimal is shown if it is needed."""
     name, size = ("day", SECONDS_A_DAY) if seconds >= 2 * SECONDS_A_DAY else ("hour", EPOCH_SECONDS)
     whole, tenths = divmod(10 * seconds // size, 10)
     return f"{whole:,}.{tenths} {name}s" if tenths else formatting.counted(whole, name)

@@ -6,13 +6,13 @@ passes the same `Call` to `advance` until it is mined. Each time, the sender tak
 1. If a transaction with the account's next nonce was already signed, the same bytes are sent again
    until it is mined. This is always safe, and it is also how a restarted process continues. It does
    not matter what that transaction was for: its nonce is taken.
-2. A transaction that is not mined after `REPLACE_SECONDS` is replaced. The replacement has the
-   same nonce, but makes the current call. It normally pays the market price. It outbids the old
-   transaction only if the node still holds the old one, or demands a higher fee.
-3. If no transaction has the account's next nonce, one is signed, stored and sent. This also retries
-   a call whose earlier transaction reverted, lost its nonce to another, or follows a nonce gap. A
-   call that was just mined is not signed again until all nodes have its block. Until then, the
-   caller may be repeating the call only because a lagging node does not show its effect.
+2. A transaction that is not mined after `REPLACE_SECONDS` is replaced. The replacement has the same
+   nonce, but makes the current call. It normally pays the market price. It outbids the old
+   transaction only if the node still holds the old one, or if the node demands a higher fee.
+3. If no transaction has the account's next nonce, one is signed, stored and sent. This step also
+   retries a call if its earlier transaction reverted, lost its nonce to another transaction, or is
+   stuck behind a nonce gap. A call that was just mined is not signed again until all nodes have its
+   block. A lagging node could hide the call's effect, and so make the caller repeat it.
 
 Because transactions are sent one at a time, this process never leaves a gap in the nonces. If the
 service changes its account, the old transactions stay stored under the old account.
@@ -147,10 +147,10 @@ class Sender:
         return last is not None and last >= await self.client.settled_nonce(self.account.address)
 
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
-        """Pick the current transaction among those signed with one nonce.
+        """Pick the current transaction among those signed with one nonce: the one sent last.
 
-        This is the last one sent. After a restart that is unknown, so the last one stored is used.
-        The two can differ: signing again at an old price reproduces an older stored transaction.
+        After a restart, the order of sending is unknown, so the one stored last is used. The two
+        can differ, because signing again at an old price reproduces a transaction stored earlier.
         """
         waiting = self._waiting
         return next((tx for tx in signed if waiting and tx.hash == waiting.hash), signed[-1])

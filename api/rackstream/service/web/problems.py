@@ -82,7 +82,6 @@ _MAX_VALUE_CHARS: Final = 1_000
 
 
 def status_of(error: RackstreamError) -> HTTPStatus:
-    """The HTTP status for an error."""
     for kind, status in _STATUS:
         if isinstance(error, kind):
             return status

@@ -52,8 +52,8 @@ _NAMES: Final = {
     "origin": "",
     "source": "",
 }
-"""The usual headings of each column, in order of preference. `origin` links a refund to the row
-that it refunds: the cell repeats that row's `reference` or `source`."""
+"""The usual headings of each column, in order of preference. In a refund's row, the column `origin`
+holds the `reference` or `source` of the row that is refunded."""
 
 PAID: Final = (
     "paid|succeeded|completed?|settled|available|received|posted|cleared|success(ful)?|bezahlt"

@@ -27,7 +27,6 @@ async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
 
 
 async def facilities_of(vehicle: Vehicle, block: int | str = "latest") -> list[Facility]:
-    """A cluster's loans, the most senior first."""
     return [Facility(vehicle.client, address) for address in await vehicle.facilities(block=block)]
 
 
