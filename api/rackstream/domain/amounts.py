@@ -58,7 +58,8 @@ def parse_amount(value: object, field: str) -> int:
 
 
 def parse_quantity(value: object, field: str) -> int:
-    """Parse a quantity, such as shares, into millionths. Raises Malformed, even for a "$" sign."""
+    """Parse a quantity, such as shares, into millionths. Raises Malformed if the value is invalid
+    or contains a "$" sign."""
     if "$" in str(value):
         raise Malformed(field, value, "a quantity, not dollars")
     return parse_amount(value, field)

@@ -2,7 +2,7 @@
 
 1. Query the model servers first, so that a wrong model name stops the command early.
 2. If the user runs the platform, deploy its contracts. Register the machine's reporter, if any.
-3. Register the cluster. If the user is not a registrar, write a file for one to register, and stop.
+3. Register the cluster. If the user is not a registrar, write the request to a file, and stop.
 4. Schedule a change if the specification differs from the file.
 5. Become the cluster's operator, issue the shares, and go live.
 6. Sign the prices of inference, and fund the services' accounts for gas.
@@ -83,7 +83,8 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
 
 def _keep_record(run: Run, config: Config) -> None:
-    """Save the downloaded deployment record. Refuse it if it lacks a contract of the saved copy."""
+    """Save the downloaded deployment record. Refuse it if it omits a contract that the previously
+    saved record lists."""
     if "://" not in (url := run.connection.deployments):
         return
     if deployments.path_of(config.records, config.chain_id).exists():

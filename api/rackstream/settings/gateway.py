@@ -75,8 +75,8 @@ class GatewaySettings(BookkeepingSettings):
     than CREDIT_USD6. 0 turns locks off."""
 
     default_max_tokens: int = Field(1_024, ge=1, le=131_072)
-    """Token limit for the answer if the request sets no limit. The default is not enforced: unless
-    you set this, an answer can be as long as the model's context and the payment allow."""
+    """Token limit for the answer if the request sets no limit. It applies only if you set it
+    explicitly. Otherwise an answer can be as long as the model's context and the payment allow."""
 
     @property
     def fixed_max_tokens(self) -> int | None:

@@ -128,7 +128,6 @@ class WatchedConnection(psycopg.AsyncConnection):
         return None if row is None else row[0]
 
     async def configure(self, **settings: object) -> None:
-        """Change the server's settings for this session."""
         await self.execute(_CONFIGURE, (list(settings), list(map(str, settings.values()))))
 
     async def expire_when_idle(self) -> None:
@@ -199,7 +198,7 @@ class WatchedConnection(psycopg.AsyncConnection):
             own.shutdown(socket.SHUT_RDWR)
 
     async def _is_working(self) -> bool:
-        """Ask on a second connection whether the server is executing this one's statement."""
+        """Use a second connection to ask whether the server is still running our statement."""
         if self._pid is None:
             return False
         try:

@@ -35,7 +35,6 @@ class ExternalPostgres:
         return address.render_as_string(hide_password=False)
 
     def drop(self) -> None:
-        """Drop all databases that were created here."""
         while self._made:
             name = Identifier(self._made.pop())
             self._execute(SQL("drop database if exists {} with (force)").format(name))

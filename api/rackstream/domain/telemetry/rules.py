@@ -139,8 +139,10 @@ class RuleSchedule:
 def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]) -> RuleSchedule:
     """Build a deployment's schedule of rule versions.
 
-    Both arguments map versions to their first epochs. `recorded` comes from the deployment record;
-    if it is empty, DEFAULT_SWITCH_OVERS applies. `switch_overs` comes from the settings, and wins.
+    Both arguments map versions to their first epochs. `recorded` comes from the deployment record.
+    If it is empty, DEFAULT_SWITCH_OVERS is used instead. `switch_overs` comes from the settings,
+    and overrides `recorded`. The settings may postpone a version so far that it no longer starts
+    before a newer version. That newer version is then dropped, unless the settings list it too.
 
     If the settings postpone a version to or past the start of a newer version, the newer version
     is dropped from the schedule, unless the settings list it too.

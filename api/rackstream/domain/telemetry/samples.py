@@ -265,8 +265,6 @@ _Bps = Annotated[StrictInt, Field(ge=0, le=BPS)]
 
 @with_config(ConfigDict(extra="forbid"))
 class SampleJson(TypedDict):
-    """A sample in JSON."""
-
     gpu: _Bytes32
     atMs: _Uint64
     busyBps: _Bps

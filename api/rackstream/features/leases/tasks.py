@@ -32,7 +32,7 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""An hour that has been unsettled for this long is settled even if its rent is tiny. Waiting is a
+"""After this many hours, the keeper settles a lease's hour even if its rent is tiny. Waiting is a
 risk for the lessee: after twice as long, the hour can be settled with no refund for downtime."""
 
 PARALLEL_LEASES: Final = 8

@@ -68,7 +68,8 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """A dispute's outcome. `counted` has the final figures, with no energy if reported late."""
+    """A dispute's outcome. `counted` has the final figures. They include no energy if the report
+    was posted too late."""
 
     counted: ClusterFigures
     is_by_arbiter: bool

@@ -311,7 +311,8 @@ class TradePlanner:
         offered: int,
         in_words: Callable[[int], str],
     ) -> Step | None:
-        """Build an approval, if needed. It adds `offered`, the allowance that open offers need."""
+        """Build an approval for `amount` plus `offered`, unless the allowance already covers both.
+        `offered` is the allowance that the account's open offers need."""
         total = offered + amount
         if await token.read("allowance", account, self.market.address) >= total:
             return None
@@ -521,7 +522,7 @@ async def nearest_passing(
 ) -> list[int]:
     """Find the nearest quantities below and above `units` for which `obstacle` finds no problem.
 
-    Only `bounds` are tried. They are the ends of the ranges of quantities that the rules allow.
+    Only the quantities in `bounds` are tried. Each starts or ends a range that the rules allow.
     """
     passing = [bound for bound in sorted(bounds) if bound > 0 and not await obstacle(bound)]
     smaller = [bound for bound in passing if bound < units]

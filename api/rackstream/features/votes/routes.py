@@ -85,7 +85,8 @@ async def get_delegate(request: Request, address: str, clusters: str, to: str = 
 async def get_propose(
     request: Request, clusters: str, change: str, account: str = "", text: str = ""
 ) -> Response:
-    """The transaction that makes a proposal. If the proposer must delegate first, returns that."""
+    """Returns the transaction that makes a proposal. If the proposer must delegate its votes first,
+    returns the delegation instead."""
     cluster_id = parse_clusters(clusters)[0]
     wanted = await _wanted(site_of(request).platform, cluster_id, change, account.strip())
     return await simulated_step(request, plans.propose, cluster_id, wanted, text)

@@ -13,7 +13,8 @@ from rackstream.gateway.billing.minimum_amounts import (
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_COLLECTIONS: Final = 24
-"""One collection an hour. A shorter time rarely brings in enough charges to be worth the gas."""
+"""The estimate assumes at most one collection an hour. Charges from a shorter time are rarely worth
+the gas."""
 
 
 async def planned_day(collect_seconds: float) -> PlannedDay:

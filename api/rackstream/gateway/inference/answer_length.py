@@ -53,8 +53,8 @@ class AnswerLength(NamedTuple):
         return cls(min(SHORT_ANSWER_TOKENS, longest), longest)
 
     def cost(self, request: InferenceRequest, price: Price, lowest: Price) -> Cost:
-        """Return the request's minimum and maximum cost at `price`. `lowest` is the lowest recent
-        price. An x402 payment may be as low as that, because it may answer an earlier offer."""
+        """Return the request's minimum and maximum cost at `price`. An x402 payment may be based on
+        an earlier offer, so it only has to cover the cost at `lowest`, the lowest recent price."""
 
         def charge(price: Price, tokens: int) -> int:
             return price.charge_up_usd6(request.max_input, tokens * request.answers)

@@ -164,8 +164,8 @@ class Channel:
     def use_voucher(self, voucher: Voucher, max_usd6: int) -> None:
         """Accept a verified voucher for a request that costs at most `max_usd6`.
 
-        Raises VoucherTooLow if the amount was used before. A collected voucher is public on chain,
-        so otherwise a stranger could resend it and spend the part that is not yet charged.
+        Raises VoucherTooLow if the amount was used before. This check is needed because a collected
+        voucher is public on chain. A stranger could resend it, and spend its uncharged part.
         """
         amount = voucher.cumulative_usd6
         if amount <= self.used_above_usd6 or amount in self.used:

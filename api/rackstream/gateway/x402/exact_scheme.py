@@ -411,8 +411,9 @@ class ExactScheme:
     async def facilitate(
         self, payment: Payment, offer: Offer, seconds: float = SETTLE_SECONDS
     ) -> AcceptedPayment:
-        """Settle a payment in full, on behalf of another server. Calling this again is harmless. As
-        there is no receipt, the authorisation's digest replaces its hash. Raises PaymentRefused."""
+        """Settle a payment in full, on behalf of another server. Calling this again is harmless.
+        Such a payment has no receipt, so the authorisation's digest is stored as the receipt's
+        hash. Raises PaymentRefused."""
         known = await self._known(payment)
         if known is not None:
             # It was ordered before, or it pays for a request here, which determines its usage.

@@ -16,7 +16,8 @@ from rackstream.redaction import redacted
 
 @dataclass
 class Report:
-    """`complete` adds the connection's flags to any command that an error message suggests."""
+    """Options for printing an error. The function `complete` adds the connection's flags to any
+    command that the error message suggests."""
 
     complete: Callable[[str], str] = str
 

@@ -52,8 +52,8 @@ class Choices:
     """The user's settings for facts that a table leaves open.
 
     Attributes:
-        days: How many days, ending on its date, a row covers if it states no period.
-        verdicts: Whether rows that contain a cell's text count as income, by lower-case text.
+        days: The number of days covered by a row that states no period. They end on the row's date.
+        verdicts: Maps a cell's text, in lower case, to whether rows with that text count as income.
         adds_instalments: Whether to add up rows that have the same reference.
     """
 
@@ -205,8 +205,8 @@ class TableReader:
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
-        """Raise TableRefused for a row of unknown kind. If all incoming rows name the same kind,
-        they count as income instead."""
+        """Raise TableRefused if a row's kind is unknown. There is one exception: if all incoming
+        rows have the same kind, they all count as income."""
         incoming = [entry for entry in found if entry.kind in (Kind.INCOME, Kind.UNKNOWN)]
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
         for entry in incoming:

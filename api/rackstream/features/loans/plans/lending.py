@@ -114,8 +114,9 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Plan to repay the last cents of the old loan that `facility` refinanced, which ends the old
-    lenders' rights. The plan is empty if the old loan owes $1 or more, or `lender` cannot pay."""
+    """Plan to repay the last cents of the old loan that `facility` refinanced. Repaying them ends
+    the old lenders' rights. The plan is empty if the remaining debt is $1 or more, or if `lender`
+    cannot pay it."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))

@@ -51,8 +51,9 @@ class PendingCall:
 
     `waits_for` lists the offices that have not agreed. From the Unix time `ready_at`, anybody can
     execute the call, even if those offices stay silent. `ready_at` is None while an office objects
-    or a required consent is missing. `keeps_promises` is true since contract release 0.5.0, where
-    only the sponsor's silence can be passed over. `kind` is None before release 0.4.0.
+    or a required consent is missing. `keeps_promises` is true since contract release 0.5.0. From
+    that release on, the sponsor is the only office whose silence does not block a call. `kind` is
+    None before release 0.4.0.
     """
 
     id: bytes
@@ -83,8 +84,9 @@ def new_payee_of(data: bytes) -> Address | None:
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     """Return the account that is about to replace an offering's supplier, or None.
 
-    A change counts if sponsor and trustee have agreed, or if only its notice period remains. Since
-    release 0.5.0, payments to the supplier do not wait for a change, so the result is None.
+    A change of supplier counts if sponsor and trustee have agreed, or if only its notice period
+    remains. Since contract release 0.5.0, the result is always None, because a pending change no
+    longer holds up payments to the supplier.
     """
     for call in (call for call in calls if not call.keeps_promises):
         agreed = {office for office, consent in call.consents.items() if consent.agreed}
