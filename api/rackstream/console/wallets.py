@@ -14,7 +14,8 @@ from rackstream.types import LOCAL_CHAIN_ID
 
 
 def default_account() -> str:
-    """Return the profile's account if it is for this node, else TEST::0 on a local chain."""
+    """Return the profile's account if the profile uses this node. Otherwise return the test account
+    TEST::0 on a local chain, and raise InvalidInput on any other chain."""
     stored = profiles.load()
     profile = stored.by_name.get(stored.current or "")
     if profile and profile.account and node_url() in profile.rpc_url.split(","):

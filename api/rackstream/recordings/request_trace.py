@@ -48,7 +48,7 @@ MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
 _MILLION: Final = 1_000_000
 
 _FIRST_UNIX_TIME_US: Final = 10**9 * _MILLION
-"""A timestamp below this is no Unix time, but an offset whose unit may be guessed wrongly."""
+"""A smaller timestamp is taken as an offset, not a Unix time. An offset's unit can be misread."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,8 @@ router: Final = APIRouter(include_in_schema=False)
 
 @dataclass(frozen=True)
 class PlatformFile:
-    """The data behind the platform file. `record` rereads the deployment record for additions."""
+    """The data behind the platform file. The callback `record` rereads the deployment record, so
+    that contracts added later appear in the file."""
 
     record: Callable[[], Deployment]
     directory: Directory

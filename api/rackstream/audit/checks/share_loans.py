@@ -37,8 +37,8 @@ _LoanId = tuple[ClusterId, Address]
 class _Loan:
     """A borrower's loan in one cluster. `interest` ÷ INTEREST_SCALE is the unpaid interest.
 
-    `sold_for` is the price of just sold collateral, and `refinanced` is the debt that a new loan
-    has just repaid. Both are kept to check the next event of the same transaction.
+    Two fields are kept only to check the next event of the same transaction. `sold_for` is the
+    price paid for collateral. `refinanced` is the debt that a new loan has repaid.
     """
 
     lender: Address = ZERO_ADDRESS
@@ -176,7 +176,8 @@ def _subject(loan_id: _LoanId) -> str:
 
 
 def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
-    """Replay a repayment. It pays interest (rounded down), then principal, then any rest."""
+    """Replay a repayment. It pays the interest, rounded down, and then the principal. Anything left
+    over counts as interest."""
     amount = fields["interestUsd6"] + fields["principalUsd6"]
     interest, debt = loan.interest_at(now), loan.debt_up(now)
     principal = min(max(0, amount - interest // INTEREST_SCALE), loan.principal)

@@ -36,9 +36,9 @@ class DeployedReleases:
     def for_new(self) -> Release:
         """Choose the release from which new contracts are deployed.
 
-        A local chain gets the current contracts, even if they are unreleased. Other chains get the
-        newest finished release, because later versions of this package cannot verify unreleased
-        contracts. The exception is a chain that allows unreleased contracts or already has some.
+        Normally this is the newest finished release, because later versions of this package cannot
+        verify unreleased contracts. But a local chain gets the current contracts, even if they are
+        unreleased. So does a chain that allows unreleased contracts or already has some.
         """
         deployment, current = self.deployment, self.current()
         recorded = {entry.release for entry in deployment.contracts.values()}
@@ -50,9 +50,9 @@ class DeployedReleases:
     def by_name(self) -> dict[str, Release]:
         """Map each contract's name to its release, including contracts that are not deployed yet.
 
-        A contract that is not deployed yet gets the release of the first recorded contract. It gets
-        `for_new` instead if nothing is recorded, or if that release has no such contract. New
-        Vehicles always get `for_new`, because they work with every release of Offering.
+        An undeployed contract gets the same release as the first recorded contract. If nothing is
+        recorded, or if that release lacks the contract, `for_new` chooses the release. It always
+        chooses for new Vehicles, because a Vehicle works with every release of Offering.
         """
         recorded, current = self.deployment.contracts, self.for_new()
         first = next(iter(recorded.values()), None)

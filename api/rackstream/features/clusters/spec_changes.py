@@ -54,8 +54,8 @@ class Change:
         return [field for field in SPEC_FIELDS if self.after[field] != self.before[field]]
 
     def is_routine(self, ceilings: Mapping[str, int]) -> bool:
-        """Whether the trustee of a live offered cluster may make this change alone. `ceilings` maps
-        the field names of GPU count, tariff and rate to their upper limits in the charter."""
+        """Whether the trustee of a live offered cluster may make this change alone. `ceilings` has
+        the charter's upper limits for GPU count, tariff and rate, keyed by field name."""
         for field in set(self.fields) - {"gpuSetRoot", "documentsRoot"}:
             if field not in ceilings:
                 return False
@@ -126,9 +126,10 @@ async def prepare(
     """Build a specification change that starts in the first hour that the contract allows, but not
     before the Unix time `not_before`.
 
-    `replaced` has the (old, new) UUIDs of GPUs to replace in `gpus`; finished pairs are skipped.
-    Raises Conflict if another change is scheduled. Raises Incoherent if GPUs must be replaced but
-    `gpus` is not the registered manifest, or if nothing would change and `may_be_present` is false.
+    `replaced` has the (old, new) UUIDs of GPUs to replace in `gpus`. GPUs that were already
+    replaced are skipped. Raises Conflict if another change is scheduled. Raises Incoherent if GPUs
+    must be replaced but `gpus` is not the registered manifest. Also raises Incoherent if nothing
+    would change, unless `may_be_present` is set.
     """
     known = await scheduled(platform, cluster_id)
     if known:

@@ -243,8 +243,8 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """Return the first hour that can still be rented after SENDING_SECONDS. If the lease would then
-    end after the offer does, return the first hour that can be rented right now."""
+    """Return the first hour that can still be rented if sending takes SENDING_SECONDS. If a lease
+    from that hour would outlast the offer, return the first hour that can be rented right now."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

@@ -35,7 +35,8 @@ from rackstream.types import BPS, ClusterId
 _log = structlog.get_logger(__name__)
 
 LATE_SECONDS: Final = PERIOD_SECONDS
-"""The keeper warns once a loan is this far overdue. Monthly income causes shorter delays."""
+"""The keeper warns once a loan is this far overdue. Shorter delays are normal if the cluster's
+income arrives monthly."""
 
 
 class LoanTasks(TaskFinder):

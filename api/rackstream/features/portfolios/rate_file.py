@@ -36,7 +36,7 @@ _HEADERLESS: Final = re.compile(r"\ufeff?\d{10,16}(?:,[\d.]+){5}")
 _CODE: Final = re.compile("[A-Z]{3,5}")
 _CODES: Final = {"BITCOIN": "BTC", "XBT": "BTC", "EURO": "EUR"}
 _MIN_RATE: Final = 1_000
-"""The smallest accepted rate, in millionths. A smaller one would have under four digits."""
+"""The smallest accepted rate, in millionths. A smaller rate would lose too much to rounding."""
 
 
 def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") -> DailyRates | None:

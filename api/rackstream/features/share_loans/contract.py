@@ -10,7 +10,7 @@ from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
 
 START_MULTIPLE: Final = 6
-"""An auction of collateral starts at this multiple of the most that could be borrowed per share."""
+"""An auction's starting price per share is this many times the loan's limit per share."""
 
 
 class LoanOffer(NamedTuple):
@@ -84,8 +84,6 @@ class RepaymentSource(IntEnum):
 
 
 class ShareLoans(Contract):
-    """Client for the contract that lends against shares (IShareLoans.sol)."""
-
     ABI = "ShareLoans"
 
     async def loan_of(self, loan: ShareLoanId, *, block: At = "latest") -> StoredShareLoan:

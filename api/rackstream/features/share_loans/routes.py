@@ -216,7 +216,7 @@ async def get_set_price(
 
 @routes.wallet("/share-loan/buy")
 async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
-    """Buy collateral. Refuses if the price rose over 0.1 % above `shown`, the page's price."""
+    """Buy collateral. Refuses if the price is now more than 0.1 % above the page's (`shown`)."""
     with typed():
         units = parse_shares(shares, "The number of shares")
         shown_usd6 = parse_whole(shown, "The price on the page")

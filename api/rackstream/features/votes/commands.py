@@ -152,7 +152,10 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
 @vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
-    """Make the holders the sponsor. In contract releases 0.2.0 and 0.3.0, this lets them vote."""
+    """Make the holders' voting contract the cluster's sponsor.
+
+    In contract releases 0.2.0 and 0.3.0, the holders can vote only after this step.
+    """
     from rackstream.features.loans.messages.calls import describe_state, short_id
     from rackstream.features.loans.reader.vehicles import find_call
     from rackstream.features.offerings.reader.vehicles import vehicle_of

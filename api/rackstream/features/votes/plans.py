@@ -58,8 +58,6 @@ _HAND_OVER: Final = (
 
 
 class VoteRefused(Conflict):
-    """The account cannot delegate, propose or vote as requested."""
-
     code = "vote-refused"
 
 
@@ -294,8 +292,8 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
 
 
 async def _wait_until_counted(seat: Seat, proposer: Address, needed: int) -> None:
-    """Wait until a new delegation counts. The voting contract reads the votes of one second ago, so
-    the delegation counts only in a later block. Raises VoteRefused on timeout."""
+    """Wait until a new delegation counts. The voting contract uses the votes as they were one
+    second earlier, so a delegation counts only in a later block. Raises VoteRefused on timeout."""
     for _ in range(2 * _DELEGATION_SECONDS):
         second = await seat.governor.read("clock", block=NEXT_BLOCK) - 1
         if await seat.share.read("getPastVotes", proposer, second, block=NEXT_BLOCK) >= needed:

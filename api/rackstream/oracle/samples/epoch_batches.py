@@ -45,8 +45,9 @@ class EpochBatches:
         """Find, for each cluster, the agents that have not declared the epoch complete. Clusters
         without such agents are omitted.
 
-        If `gapless_from_ms` is set, also list the agents with a batch missing after that time. A
-        reporter that validates a proposal does not need this: it checks for omitted batches itself.
+        If `gapless_from_ms` is set, also list the agents with a batch missing after that time.
+        Validating a proposal does not need this option, because validation has its own check for
+        omitted batches.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
         return {

@@ -1,7 +1,7 @@
 """Stores a group of batches in one transaction.
 
-The transaction first locks the database row of each batch's agent. So many processes can store
-batches concurrently, and each still sees all earlier batches of the agents that it has locked.
+The transaction first locks the database row of each batch's agent. This lets many processes store
+batches concurrently. Each process still sees all earlier batches of the agents that it has locked.
 """
 
 from __future__ import annotations
@@ -77,9 +77,9 @@ class AgentState:
     """A reporter's record of one agent: its sequence numbers and how much it has sent.
 
     Attributes:
-        epoch: The newest epoch of its samples.
-        load: The number of samples plus batches that it has sent since that epoch's first sample.
-        signed_epoch: The newest epoch of its cluster that this reporter has signed.
+        epoch: The newest epoch of the agent's samples.
+        load: How many samples plus batches the agent has sent since that epoch's first sample.
+        signed_epoch: The newest epoch that this reporter has signed for the agent's cluster.
     """
 
     sequences: Sequences = field(default_factory=Sequences)
@@ -110,9 +110,11 @@ class Commit:
             await self._lock(new)
 
     async def with_same_sequence(self, batches: Sequence[PackedBatch]) -> list[ReceivedBatch]:
-        """Find stored batches with the same agent and sequence number as one of `batches`. Older
-        batches are compressed into blocks of five minutes. Of those, only the block for the given
-        batch's own time is searched."""
+        """Find stored batches with the same agent and sequence number as one of `batches`.
+
+        Older batches are stored in compressed blocks of five minutes. For each given batch, only
+        the block that covers the time of its last sample is searched.
+        """
         if not batches:
             return []
         wanted = {(*key_of(batch), batch.sequence) for batch in batches}

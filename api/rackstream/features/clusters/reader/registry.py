@@ -15,8 +15,8 @@ from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.types import Address
 
 OLD_MARGIN_SECONDS: Final = 11 * SECONDS_A_DAY
-"""The longest time by which a dispute can delay an acceptance test. Contracts before release 0.4.0
-do not allow for this delay. Later ones extend `deliverBy` when a cluster goes live."""
+"""The longest time by which a dispute can delay an acceptance test. Since release 0.4.0, the
+contracts extend the deadline `deliverBy` to cover this delay when a cluster goes live."""
 
 
 async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Address) -> int | None:
@@ -77,7 +77,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
 
 
 def dispute_risk(cluster_id: int, deliver_by: int) -> str:
-    """Warn that a dispute can leave the supplier unpaid. Only contracts before 0.4.0 allow this."""
+    """Warn that a dispute can leave the supplier unpaid. This applies only before release 0.4.0."""
     return (
         f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // SECONDS_A_DAY}"
         f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}. Sponsor and"

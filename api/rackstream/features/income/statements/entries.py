@@ -1,7 +1,8 @@
 """Classifies the rows of a table as income, refunds or other entries.
 
 In a known export format, the format defines each row's kind. In any other table, the columns that
-are not imported are checked too. The import stops if one suggests that a row is not paid income.
+are not imported are checked too. The import stops if a cell in such a column suggests that its row
+is not paid income.
 """
 
 from __future__ import annotations

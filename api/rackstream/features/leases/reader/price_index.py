@@ -2,7 +2,7 @@
 
 1. Take the `Rented` events of the last 30 days. `OfferPosted` events give model and region.
 2. Weight each lease by its GPUs times its hours, less any hours cut off by an early end.
-3. Leave out self-dealing: the lessee, or the lease's current holder, posted the offer or is a
+3. Leave out a lease as self-dealing if its lessee or current holder posted the offer, or is a
    declared related party of the cluster.
 4. The index is the lowest price at or below which half of the GPU-hours were rented. It needs at
    least 5 leases, from at least 3 lessees.
