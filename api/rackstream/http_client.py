@@ -304,8 +304,6 @@ class Origin:
 
 
 class _Hop(NamedTuple):
-    """The address of a server or a proxy."""
-
     host: str
     port: int
     is_tls: bool

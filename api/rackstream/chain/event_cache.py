@@ -37,8 +37,8 @@ _PAGE_BLOCKS: Final = 50_000
 """The most blocks whose events are loaded into memory at once."""
 
 _SEARCH_BLOCKS: Final = 20_000
-"""The number of blocks from which it pays to find a contract's creation block by binary search. A
-shorter range is cheaper to scan in full."""
+"""If a range has at least this many blocks, it is worth finding a contract's creation block by
+binary search. A shorter range is cheaper to scan in full."""
 
 _QUIET_REQUESTS: Final = 20
 _PROGRESS_SECONDS: Final = 5.0
@@ -107,9 +107,9 @@ class EventCache:
     async def read(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Read the events of the first blocks of the range, or of its last blocks if
-        `is_newest_first`. Returns the events and the number of blocks read, which may be less than
-        the whole range. Raises the errors of `ChainClient.read_logs`."""
+        """Read events from the start of a block range, or from its end if `is_newest_first`. The
+        call may stop before it has covered the whole range. Returns the events and the number of
+        blocks read. Raises the errors of `ChainClient.read_logs`."""
         client, newest = self._client, await self._newest()
         is_cached = (
             self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
@@ -224,7 +224,7 @@ class EventCache:
     def _load(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int] | None:
-        """Read events from the cache. Returns None if it lacks the first block to read."""
+        """Read events from the cache. Returns None if the block to start from is not cached."""
         with self._database as database:
             database.execute("BEGIN")
             spans = self._spans_at(last if is_newest_first else first)
@@ -253,7 +253,7 @@ class EventCache:
     async def _fetch(
         self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
     ) -> int:
-        """Fetch and cache as many blocks as one request allows. Returns the last one's number."""
+        """Fetch and cache as many blocks as one request allows. Return the highest block number."""
         kept = self._spans_at(last if is_newest_first else first)
         others = (address for address in self._known if address not in kept)
         addresses = list(dict.fromkeys([*needed, *others]))[: max(MAX_ADDRESSES, len(needed))]

@@ -146,7 +146,7 @@ class Wallet:
     # -- withdrawals ------------------------------------------------------------------------------
 
     async def request_withdrawal(self, amount_usd6: int) -> Receipt:
-        """Request a withdrawal, which can be made a day later. An amount of 0 cancels it."""
+        """Request a withdrawal, which can be made a day later. An amount of 0 cancels a request."""
         return await self._act("requestWithdrawal", amount_usd6)
 
     async def withdraw(self) -> Receipt:

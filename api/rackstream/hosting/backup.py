@@ -288,8 +288,8 @@ async def _restore_keys(
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:
-    """Return the most that customers can owe the gateway, in 10⁻⁶ dollars. This is the sum of the
-    funds locked for the gateway and of all payers' balances, each capped at the credit limit."""
+    """Return the most that customers can owe the gateway, in 10⁻⁶ dollars. This is all funds locked
+    for the gateway, plus each payer's balance up to the credit limit."""
     if "gateway" not in config.services:
         return 0
     payments = platform.get(InferencePayments)

@@ -99,8 +99,8 @@ class Result(Model):
 
 
 class Cluster(ListedCluster):
-    """A cluster with its market data. The ask is None if the sell offers total less than $1,000,
-    and the bid is None if the buy offers do."""
+    """A cluster with its market data. The ask is None if the sell offers total less than $1,000.
+    The bid is None if the buy offers total less than $1,000."""
 
     ask_usd6: int | None
     bid_usd6: int | None

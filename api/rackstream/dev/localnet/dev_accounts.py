@@ -21,8 +21,8 @@ DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = r
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
 """If the cluster's shares are offered, ISSUER is its sponsor."""
 LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
-"""These two roles share the guardian's and the compliance role's accounts, because all of ape's
-twenty test accounts are taken."""
+"""The lenders' agent uses the guardian's account, and the transfer agent uses the compliance role's
+account. All of ape's twenty test accounts already have a role."""
 _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10

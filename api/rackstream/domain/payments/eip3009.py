@@ -85,8 +85,8 @@ class Authorization:
 
     @property
     def unused_hash(self) -> Digest:
-        """The hash to record if the payment bought nothing and so has no receipt. No choice of
-        nonce makes it equal to the hash of a real receipt."""
+        """The hash to record if the payment bought nothing and so has no receipt. A payer cannot
+        choose a nonce that makes this hash equal to the hash of a real receipt."""
         return unused_hash_of(self.payer, self.nonce)
 
 

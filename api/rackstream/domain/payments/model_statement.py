@@ -50,7 +50,6 @@ _FIELDS: Final = (
 
 
 def model_domain(chain_id: int, model_registry: Address) -> Eip712Domain:
-    """The EIP-712 domain of model statements."""
     return Eip712Domain("Rackstream Model", "1", chain_id, model_registry)
 
 

@@ -53,8 +53,9 @@ class Bid:
 
 @dataclass(frozen=True, slots=True)
 class Appraisal:
-    """Figures for judging a bid. Keepers accept no bid below `fair_usd6`. If `is_floor`, neither
-    does the contract. Paying `cure_usd6` would keep all loans out of default for a day."""
+    """Figures for judging a bid. By default, keepers do not close an auction whose bid is below
+    `fair_usd6`. If `is_floor` is true, the contract enforces this minimum too. A payment of
+    `cure_usd6` would keep all loans out of default for a day."""
 
     book_usd6: int
     fair_usd6: int

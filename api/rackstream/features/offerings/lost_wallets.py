@@ -28,9 +28,9 @@ def pays_lost_wallets(platform: Platform) -> bool:
 
 
 async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> Step | None:
-    """Build the step that freezes a lost wallet before it is paid. That wallet is `account` or, if
-    `account` was replaced, its newest successor. Returns None if the wallet is not lost, or if it
-    was already frozen once as lost."""
+    """Build the step that freezes a lost wallet before the wallet is paid. The step applies to
+    `account`, or to its newest successor if `account` was replaced. Returns None if that wallet is
+    not lost, or if it has been frozen as a lost wallet before."""
     if await platform.identity.read("canSend", account, block=NEXT_BLOCK):
         return None
     share, enforcement = await platform.share(cluster_id), platform.contract("Enforcement")

@@ -94,8 +94,9 @@ async def get_purchase_page(
 
 @routes.wallet("/claim")
 async def get_claim(request: Request, address: str, clusters: str) -> Response:
-    """The next transaction that pays an account what it is owed in these clusters. Income comes
-    last. More of it accrues every second, so if it came first it would always be the next step."""
+    """The next transaction that pays an account what it is owed in these clusters. Income is
+    claimed last. Income accrues every second, so claiming it first would keep the other payments
+    from ever being next."""
     site, owner = site_of(request), parse_address(address, "address")
     cluster_ids, reading = parse_clusters(clusters), await newest_block(site.platform)
     accounts = site.get(PortfolioReader).accounts
@@ -206,7 +207,8 @@ async def get_purchase_plan(
     ] = 50,
     name: Annotated[str, Query(max_length=200, description="Tells purchases apart.")] = "",
 ) -> PurchaseAnswer:
-    """The trades that `rackstream portfolio buy` would make at the newest block, final or not."""
+    """Returns the trades that `rackstream portfolio buy` would make. They are computed at the
+    newest block, even if that block is not final."""
     buyer, budget = parse_address(address, "address"), parse_dollars(dollars, "dollars")
     purchase = Purchase(buyer, budget, cap, premium, name)
     return purchase_answer(await _planner(site_of(request)).propose(purchase))

@@ -85,7 +85,6 @@ class MinimumAmounts:
 
     @property
     def accepted_x402_usd6(self) -> int:
-        """The smallest x402 payment that the gateway accepts."""
         if self.x402_least_usd6 is not None:
             return self.x402_least_usd6
         return self.x402_usd6 // _GAS_TOLERANCE

@@ -63,7 +63,8 @@ class Balance:
         )
 
     def to_release(self, process: int, movable: Callable[[], Iterable[int]]) -> set[int]:
-        """Choose partitions to release from `movable`, without taking the load below the mean."""
+        """Choose which of the `movable` partitions to release. The process keeps at least the mean
+        load."""
         excess, chosen = self._work[process] - self._mean, set[int]()
         if excess < max(self._tolerated, 1):
             return chosen

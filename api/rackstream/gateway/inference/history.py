@@ -62,7 +62,8 @@ def text_of(content: object, place: str, *, is_question: bool = False) -> str:
 
 def is_question(before: list[Fields], is_last: bool) -> bool:
     """Whether a user message is the newest question. `before` are the preceding messages. A message
-    right after a tool's result is no question: some clients send the tool's image in it."""
+    right after a tool's result does not count, because some clients use such a message to send an
+    image that the tool returned."""
     return is_last and not (before and before[-1].get("role") == "tool")
 
 

@@ -113,8 +113,8 @@ unbilled messages or replace the template."""
 
 _SPECIAL_TOKENS: Final = ("_token", "_tokens")
 """`chat_template_kwargs` must not set names with these suffixes. For example, templates repeat
-`eos_token` after each message. A long text as its value would be billed once but read many
-times."""
+`eos_token` after each message. If a customer set it to a long text, the model would read that text
+many times, but the gateway would bill it only once."""
 
 
 @dataclass(frozen=True, slots=True)

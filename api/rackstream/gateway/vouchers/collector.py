@@ -8,9 +8,9 @@
    later batch.
 3. If the contract rejects the whole batch, and none of its transactions can be mined any more, the
    batch is given up. Its receipts go into the next batch, which is half as large.
-4. At a fixed interval, a batch is formed if its charges justify the gas. Less suffices for charges
-   that are old or may soon be uncollectable. A batch is formed at once when a payer owes half of
-   its credit limit.
+4. At a fixed interval, a batch is formed if its charges are large compared with the gas cost.
+   Charges that are old, or may soon be uncollectable, only have to cover the gas. A batch is formed
+   at once when a payer owes half of its credit limit.
 
 After a crash, the process resends the stored batch. That cannot collect anything twice: vouchers
 are running totals, and the batch states how much of each voucher was collected before.
@@ -452,8 +452,9 @@ def collected_amounts(
     """Decode a VouchersCollected event into what each channel paid to each cluster and model.
 
     `lines` are the batch's stored bills. A bill that paid nothing has no entry in the event, so
-    entries are matched not by position, but by the payer and the session key's last 40 bits.
-    `without_collisions` keeps these unique. An entry's amount pays its bill's parts in order.
+    positions do not match. An entry is instead matched to its bill by the payer and the session
+    key's last 40 bits. `without_collisions` ensures that no two bills agree in both. The entry's
+    amount is then divided among the bill's parts, in order.
     """
     by_id = {_event_id(line["payer"], line["key"]): line for line in lines}
     collected_usd6: dict[Place, int] = {}

@@ -371,13 +371,15 @@ async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
 
 
 def news_of_cluster(reading: ClusterReading) -> ClusterReading:
-    """Remove the values that change every second, so that two readings differ only in real news."""
+    """Remove the values that change every second, so that comparing two readings shows only other
+    changes."""
     share = reading.share and _news_of_share(reading.share)
     return replace(reading, income=replace(reading.income, operator_shortfall=0), share=share)
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """Reduce a holding to what is compared for changes: all but earned income and GPU figures."""
+    """Return the parts of a holding that are compared to detect a change. Earned income and GPU
+    figures are left out."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

@@ -88,7 +88,8 @@ class Coverage:
 
     @property
     def is_full_period(self) -> bool:
-        """Whether the figures span 30 days. Only then is the ratio compared with its minimum."""
+        """Whether the figures span 30 days. The minimum coverage ratio is checked only if they
+        do."""
         return self.until - self.since >= PERIOD_SECONDS
 
 
