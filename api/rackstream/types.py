@@ -17,7 +17,8 @@ Epoch = NewType("Epoch", int)
 """An hour of Unix time: epoch e covers the seconds [3600 e, 3600 (e + 1))."""
 
 GpuId = NewType("GpuId", bytes)
-"""The keccak256 hash of a GPU's UUID in UTF-8. In a recorded trace, a container's hash is used."""
+"""The keccak256 hash of a GPU's UUID in UTF-8. In a recorded trace, a container's hash stands in
+for the UUID."""
 
 Address = NewType("Address", str)
 """An account on chain, as 0x and 40 hex digits with EIP-55 checksum. Equal accounts are therefore
@@ -80,7 +81,7 @@ MAX_BATCH_SAMPLES: Final = 10_000
 MAX_BATCH_BYTES: Final = 2 * 1024 * 1024
 
 MAX_SPREAD_MS: Final = 50_000
-"""A reporter can ask agents to spread their requests over time, but over no more than this."""
+"""The longest period over which a reporter can ask agents to spread their requests."""
 
 MAX_BULK_BATCHES: Final = 1_000
 MAX_BULK_BYTES: Final = 8 * 1024 * 1024

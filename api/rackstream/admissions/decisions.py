@@ -1,7 +1,7 @@
 """Accepts investors' applications, and records their approval or rejection.
 
-On chain, an attestation overrides any revocation with an earlier date. So an attestation is dated
-when the approval read the chain, not when it is sent. A revocation in between then stays in force.
+On chain, an attestation overrides any revocation with an earlier date. So an attestation carries
+the time of its approval, not the time of sending. A revocation between the two stays in force.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ _PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
 """An application without a decision is deleted after this time."""
 
 _MAX_WALLETS: Final = 16
-"""An investor with this many wallets needs the KYC provider to add a loan wallet. An investor can
-have at most 32, and a thief must not use them all up: replacing a stolen wallet takes one more."""
+"""Once an investor has this many wallets, only the KYC provider can add a loan wallet. This keeps a
+thief from filling all 32 allowed wallets, which would leave no room to replace the stolen one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The most applications a day: of each kind, from one IP address, and for test dollars."""
+    """Daily limits on applications: per kind, per IP address, and for test dollars in total."""
 
     of_kind: int
     from_ip: int

@@ -141,7 +141,7 @@ async def deploy(
 async def _open_record(run: Run, discard: bool) -> None:
     """Recover the contracts of an interrupted run, then verify the deployment record.
 
-    With `discard`, start a new record. This is refused unless the old one is of a past local chain.
+    `discard` starts a new record. It is allowed only if the old record is from another local chain.
     """
     from rackstream.chain import deployments
     from rackstream.chain.record import recording, verification

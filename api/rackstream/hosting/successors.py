@@ -1,7 +1,8 @@
 """Registers the machine's keys on chain, and finds out when to switch to new keys.
 
 A new key of a reporter, agent or issuer takes effect only after a notice period. Until then, it is
-kept in `NAME-next.json`. The steps of `rackstream apply` here return what the user must still do.
+kept in `NAME-next.json`. The functions that `rackstream apply` calls here return instructions for
+anything that the user must still do.
 """
 
 from __future__ import annotations

@@ -169,7 +169,7 @@ def _has_running_loop() -> bool:
 
 @contextmanager
 def library_errors() -> Iterator[None]:
-    """Convert a command's errors to RackstreamError, with its flags renamed to Python keywords."""
+    """Convert a command's errors to RackstreamError. Flags in messages become Python keywords."""
     try:
         yield
     except click.Abort:

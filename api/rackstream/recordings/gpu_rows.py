@@ -130,7 +130,7 @@ class GpuRows:
 
 
 def _without_derived(names: Mapping[int, str]) -> dict[int, str]:
-    """Drop columns of totals and statistics. Keep a GPU's mean if it has no plain column."""
+    """Drop columns of totals and statistics. For a GPU with only statistics, keep its mean."""
     by_gpu: dict[str, list[tuple[int, int]]] = {}
     for index, name in names.items():
         found = _STATISTIC.findall(name)  # "" for each statistic other than a mean

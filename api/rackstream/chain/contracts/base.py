@@ -32,8 +32,8 @@ class DecodedEvent:
 
 
 class Contract:
-    """Calls a deployed contract's functions and reads its events, by name. Pass `abi`, a contract's
-    name, if the contract has no subclass."""
+    """Calls a deployed contract's functions and reads its events, by name. To use this class
+    without a subclass, pass the contract's name as `abi`."""
 
     ABI: ClassVar[str]
 

@@ -46,10 +46,11 @@ class Financiers:
         self._is_accepted = False
 
     async def after_epoch(self) -> None:
-        """Advance the financing after an epoch. Repeat the GPUs' acceptance test until they pass.
-        Then pay the supplier and draw the loan. In later epochs, book the loan's payments.
+        """Advance the financing after an epoch.
 
-        Call this only after the epoch's income is distributed and Anvil has saved the report.
+        The GPUs' acceptance test is repeated until they pass. Then the supplier is paid and the
+        loan is drawn. In later epochs, the loan's payments are booked. Call this only after the
+        epoch's income is distributed and Anvil has saved the report.
         """
         if self._is_accepted:
             # This works like `book`, but does not revert if a restarted node lost the income.

@@ -2,7 +2,8 @@
 
 1. Each month of 730 hours earns rent × utilisation × GPU-hours. The rent changes after each month.
 2. `exact_model.py` divides this income among operator, lenders, reserve and holders.
-3. After the last month the GPUs are sold, and the reserve is released. Open debts are paid first.
+3. After the last month the GPUs are sold, and the reserve is released. This money repays open
+   debts before it goes to the holders.
 
 A loan in default keeps taking all income: the model never lets the lenders auction the GPUs.
 Amounts are in 10⁻⁶ dollars. Rounding never favours the holders.
@@ -146,7 +147,7 @@ class Case:
 
     @cached_property
     def return_bps(self) -> int:
-        """The annual internal rate of return. The monthly rate behind it is capped at 100 %."""
+        """The annual internal rate of return, compounded from a monthly rate of at most 100 %."""
 
         def is_above(factor: int) -> bool:
             balance = self.stake_usd6 * _ONE

@@ -184,7 +184,7 @@ EVENTS: Final[Mapping[Event, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step of a trace. The event moved `of_usd6`, of which `amount` is from this payment."""
+    """One step of a trace. The event moved `of_usd6` in total; `amount` is this payment's part."""
 
     event: Event
     block: int

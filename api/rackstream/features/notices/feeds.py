@@ -13,12 +13,12 @@ from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""How long before a deadline the calendar reminds its user. Holders have only three days to
-delegate their votes, and the two-day reminder makes sure that they hear of it."""
+"""How long before a deadline the calendar reminds its user. The two-day reminder is needed because
+holders have only three days to delegate their votes."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
-"""The reminders of a warning, in seconds after the warning starts. A calendar may fetch the feed
-only daily or weekly, and skips reminders that are already past. So there are several."""
+"""When the calendar reminds its user of a warning, in seconds after the warning starts. There are
+several times because a calendar may fetch the feed only weekly, and skips past reminders."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """The calendar shows these kinds of notice on their start date. Other notices without a deadline

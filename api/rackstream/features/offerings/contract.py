@@ -21,7 +21,7 @@ CREATION_EVENTS: Final = {
     "Facility": "AuthorityUpdated",
     "HolderGovernor": "LateQuorumVoteExtensionSet",
 }
-"""Maps a contract to an event of its constructor, by which its creating transaction is found."""
+"""Maps a contract to an event that its constructor emits, which identifies the deployment."""
 
 
 class OfferingState(IntEnum):

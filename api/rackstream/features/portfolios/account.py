@@ -50,8 +50,8 @@ class DueKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """An amount that a claim would pay. For a retry of a transfer that the stablecoin refused,
-    `cluster_id` is None. `loan` is set only if `kind` is SURPLUS or COLLATERAL."""
+    """An amount that a claim would pay. `cluster_id` is None if the claim retries a transfer that
+    the stablecoin refused. `loan` is set only if `kind` is SURPLUS or COLLATERAL."""
 
     kind: DueKind
     cluster_id: ClusterId | None

@@ -38,7 +38,7 @@ _HOUR_RANGE: Final = re.compile(r"(\d\d?) ?[-–\udc96] ?\d\d?")
 _TIGHT_RANGE: Final = re.compile(r"(?:^| )(\d\d?):(\d\d)-(\d\d?):(\d\d)$")
 _ZONE_NAME: Final = re.compile(r" \(([A-Z/]+)\)$| ([A-Z]{1,3}[DSEP]T)$")
 _ABOUT_TIMES: Final = re.compile(r"(?!.*(?<![+\d-])\d\d?:\d\d).*(?:times|hours|time ?zone)", re.I)
-"""Matches a title about the table's times or zone, unless it has a time of day (a timestamp)."""
+"""Matches a title about the table's times or time zone, unless the title contains a time of day."""
 _MIDNIGHT: Final = re.compile(r"(?<![^ T])(?:0?0:00(?::00)?(?![:\d])|12:00(?::00)? ?AM)", re.I)
 _LATE: Final = re.compile(r"(?<![^ T])(?:2[34]:\d\d|11:\d\d(?::\d\d)? ?PM)", re.IGNORECASE)
 _NOT_MIDNIGHT: Final = re.compile(r"[ T](?!0?0:00|12:00(?::00)? ?AM)\d\d?:\d\d")
@@ -252,9 +252,8 @@ class PriceTimes:
         """Map the hour numbers of a day on which the clocks change to Unix times. Returns {} for
         any other day, or if an hour is missing.
 
-        Suppliers number such a day in different ways, so the hours are simply counted in order.
-        Some give the repeated hour the number 25. That hour is then placed by its position in the
-        file.
+        Suppliers number such a day in different ways, so the hours are simply counted in order. If
+        a supplier numbers the repeated hour 25, that hour is placed by its position in the file.
         """
         if self._zone is None:
             return {}
@@ -282,8 +281,9 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Mark the times that the file flags as the repeated hour at the end of summer time. If a
-        flagged time does not occur twice, the flag must mean "summer time", and is ignored."""
+        """Mark the times that the file flags as the repeated hour at the end of summer time. If any
+        flagged time is not in a repeated hour, the flags mean "summer time", and all are
+        ignored."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]

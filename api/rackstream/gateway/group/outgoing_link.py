@@ -79,7 +79,8 @@ class OutgoingLink(Link):
         """Forward a request, and relay its response for as long as the client is connected.
 
         Returns False if the other process does not own the partition. Raises ServerDisconnected if
-        the response is incomplete; the request may then have been served.
+        the response is incomplete. The other process may have served the request despite that
+        error.
         """
         number, reply, closed = next(self._numbers), _Reply(), scope[CLOSED]
         client = scope["client"][0] if scope.get("client") else "unknown"

@@ -90,8 +90,11 @@ from taken group by shard
 
 
 class _ShardRow(NamedTuple):
-    """A row of `_OF_SHARDS`. If it is a block, `data` is the block's `samples`. Otherwise it has a
-    shard's unfolded batches: packed ones in `data`, and those of earlier releases in `bodies`."""
+    """A row of the query `_OF_SHARDS`: either a block, or a shard's unfolded batches.
+
+    For a block, `data` holds its samples. For unfolded batches, `data` holds the packed ones, and
+    `bodies` holds those that earlier releases stored.
+    """
 
     shard: int
     last_at_ms: int

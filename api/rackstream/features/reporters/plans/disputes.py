@@ -207,8 +207,8 @@ async def expire(platform: Platform, sender: Address, cluster_id: int, epoch: in
 async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: int) -> Plan:
     """Plan to collect the penalty from each reporter that signed wrong figures and has not paid.
 
-    This needs their signatures, which are read from the calldata of the transaction that posted the
-    report. If the report was posted through another contract, they cannot be read: raises NotFound.
+    The reporters' signatures are read from the transaction that posted the report. Raises NotFound
+    if the report was posted through another contract, because the signatures are then unreadable.
     """
     root = (await _require_dispute(platform, cluster_id, epoch)).root
     call = posted_reports.decode_call(
@@ -238,8 +238,9 @@ async def set_window(
 ) -> Plan:
     """Plan to set how long posted figures can be disputed.
 
-    Before release 0.4.0, the oracle includes this window in the figures' age, so a long window
-    makes them stale. Such a window raises Incoherent, unless `allow_stale` is set.
+    Before release 0.4.0, the oracle counts this window as part of the figures' age, so a long
+    window makes them stale. There, a window over an hour raises Incoherent, unless `allow_stale`
+    is set.
     """
     if seconds > DISPUTE_WINDOW_SECONDS and not allow_stale and await platform.has_old_core():
         raise Incoherent(
