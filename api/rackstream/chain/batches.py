@@ -86,7 +86,7 @@ class RecentBlocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Include these events in later fetches. If too many are included, drop all the others."""
+        """Include these events in later fetches. If the list of events is full, they replace it."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES

@@ -42,7 +42,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """Return a key's keystore. If a replacement key is waiting, return its keystore instead."""
+    """Return a key's keystore, or the keystore of its replacement if one is waiting."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 

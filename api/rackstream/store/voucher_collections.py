@@ -41,8 +41,8 @@ _WRITE_OFF = text(
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """A channel's uncollected charges for one cluster and model, in 10⁻⁶ dollars. `promised_usd6`
-    and `signature` are of the channel's highest voucher, and `spent_usd6` is its total spending."""
+    """A channel's uncollected charges for one cluster and model, in 10⁻⁶ dollars. `spent_usd6` is
+    the channel's total spending. `promised_usd6` and `signature` come from its highest voucher."""
 
     payer: Address
     key: Address
@@ -80,7 +80,8 @@ class Collection:
 
     @property
     def is_lost(self) -> bool:
-        """Whether this only stands in for a mined batch that the database lost (`write_off`)."""
+        """Whether this is a placeholder for a mined batch that the database lost; see
+        `write_off`."""
         return not self.root
 
 

@@ -1,4 +1,4 @@
-"""Refreshes the data of cluster lists in the background, since a list takes hundreds of calls."""
+"""Refreshes cluster lists in the background, because each list needs hundreds of chain reads."""
 
 from __future__ import annotations
 

@@ -37,8 +37,8 @@ _RESET_XIDS: Final = frozenset({46, 62, 109, 110, 136, 143, 150, 151, 155, 156, 
 rules do not list as downtime. The agent reports them as `RESET_NEEDED`."""
 
 _NVLINK_XIDS: Final = frozenset({144, 145, 146, 149})
-"""NVLink 5 errors whose severity depends on a subcode that the agent cannot see. The GPU counts as
-down if the driver requests a reset, or if the driver's request cannot be read."""
+"""NVLink 5 errors whose severity depends on a subcode that the agent cannot see. After such an
+error, the GPU counts as down if the driver's recovery action is a reset, or cannot be read."""
 
 _CONTAINED_XID: Final = 94
 """A memory error that the GPU has isolated. It is counted as uncorrectable, but needs no reset."""
@@ -79,7 +79,7 @@ class _Memory:
     """A GPU's past faults and NVLinks, kept because later readings do not show them.
 
     Attributes:
-        held_xid: The most serious error that has occurred and lasts until the GPU is reset.
+        held_xid: The most serious past error, among those that last until the GPU is reset.
         is_contained: Whether a memory error was contained since the last reset.
         shown_xid: The error in the last reading. Exporters repeat old errors even after a reset, so
             only a different code counts as a new error.

@@ -92,8 +92,8 @@ class SampleSource:
     async def hours(
         self, root: Digest, root_of: Callable[[Mapping[ClusterId, ReportedHour]], Digest]
     ) -> dict[ClusterId, ReportedHour]:
-        """Fetch each cluster's hour in the report with this `root`. Raises NotFound or
-        InvalidInput. To verify the download, `root_of` must compute the same root from it."""
+        """Fetch each cluster's hour in the report with this `root`. The download is valid if the
+        callback `root_of` computes the same root from it. Raises NotFound or InvalidInput."""
 
         async def fault_of(content: bytes) -> str:
             try:

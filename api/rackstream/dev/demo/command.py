@@ -2,7 +2,7 @@
 
 It runs the real contracts and services: a chain, a database, four reporters, agents, a gateway and
 a model's server. At the end it prints a one-screen summary, and writes a chart, the figures as JSON
-and a full report to the folder `--out`. The exit status is 0 only if all equations hold.
+and a full report to the folder `--out`. The exit status is 0 only if all accounting checks pass.
 """
 
 from __future__ import annotations

@@ -30,8 +30,9 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import EPOCH_SECONDS
 
 CONFIRMATIONS = 10
-"""The blocks after which the gateway treats a collection as final. Checkpoints come more often, so
-a crash cannot undo a final collection. This also paces income: collections run one at a time."""
+"""The number of blocks after which the gateway treats a collection as final. Checkpoints come more
+often, so a crash cannot undo a final collection. The number also sets how often income arrives,
+because the gateway runs one collection at a time."""
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
@@ -46,8 +47,8 @@ _BUY_SECONDS = 3
 _SPENT_USD6_PER_SECOND = 2_000
 """The customers' spending rate. It is twice the first cluster's costs, so holders always earn."""
 _STARTING_SECONDS = 60
-"""The services' start-up time. Customers begin with extra spending, to cover the cost of this
-time."""
+"""The services' start-up time. The cluster has costs during this time too, so the customers spend
+extra at first to cover them."""
 
 
 class LeasePayments:

@@ -29,8 +29,8 @@ class Level(StrEnum):
     DECLARED = "declared"
     """Only the operator's agents say that the GPUs exist."""
     PROMISED = "promised"
-    """The specification promises proofs, but no hour was reported yet under rules that need
-    them."""
+    """The specification promises proofs. But so far, no hour has been reported under a version of
+    the rules that requires proofs."""
     ATTESTED = "attested"
     """A GPU counts as available in an hour only if its chip signed in that hour."""
 
@@ -63,7 +63,7 @@ def required_family(gpu_model: str, schedule: RuleSchedule, epoch: Epoch) -> str
 
 
 def level_of(gpu_model: str, schedule: RuleSchedule, reported: Epoch | None) -> Level:
-    """Return the kind of evidence that a cluster's GPUs exist. `reported` is the newest epoch that
+    """Return how well it is proven that a cluster's GPUs exist. `reported` is the newest epoch that
     was reported for the cluster with this `gpu_model`, or None if there is none."""
     if split_name(gpu_model).family is None:
         return Level.DECLARED

@@ -38,7 +38,6 @@ class Funding:
     ends_at: int
 
     def streamed(self, start: int, end: int) -> Fraction:
-        """The part that streams in [start, end)."""
         seconds = max(0, min(end, self.ends_at) - max(start, self.at))
         return self.amount * Fraction(seconds, self.ends_at - self.at)
 
@@ -54,8 +53,9 @@ class _Account:
 class StreamAttribution:
     """Computes which holders earned one payment (the traced payment), by replaying share events.
 
-    Before applying an event, call `advance` with the event's Unix time. While none of the traced
-    payment is streaming, you may skip that call, unless the event changes the supply to or from 0.
+    Before applying an event, call `advance` with the event's Unix time. You may skip that call
+    while none of the traced payment is streaming. But never skip it for an event that changes the
+    supply to or from 0.
     """
 
     supply: int = 0
@@ -89,7 +89,8 @@ class StreamAttribution:
         self._fundings = [funding for funding in self._fundings if funding.ends_at > self.clock]
 
     def fund(self, ends_at: int, traced: Fraction) -> None:
-        """Add a payment that streams until `clock` is `ends_at`. Only `traced` is attributed."""
+        """Add a payment that streams until `clock` reaches `ends_at`. `traced` is the part of it
+        that comes from the traced payment."""
         self._newest_end = max(self._newest_end, ends_at)
         if traced:
             self._fundings.append(Funding(self.clock, traced, ends_at))

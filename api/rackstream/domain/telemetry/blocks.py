@@ -236,7 +236,6 @@ def _numbered(ids: NDArray[np.void]) -> tuple[NDArray[np.void], NDArray[np.uint3
 
 
 def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> NDArray[np.intp]:
-    """Concatenate the ranges with these starts and lengths."""
     shifts = starts - (np.cumsum(lengths) - lengths) * step
     numbers: NDArray[np.intp] = np.repeat(shifts, lengths)
     numbers += np.arange(0, len(numbers) * step, step)
@@ -244,7 +243,8 @@ def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> N
 
 
 def _members(sizes: NDArray[Any], is_chosen: NDArray[np.bool_]) -> NDArray[np.intp]:
-    """Given items in consecutive groups of these `sizes`, return the chosen groups' indexes."""
+    """Return the indexes of all items in the chosen groups. The groups are consecutive, and `sizes`
+    has the number of items in each."""
     chosen = np.flatnonzero(is_chosen)
     lengths = sizes.take(chosen).astype(np.intp)
     return _ranges(np.cumsum(sizes, dtype=np.intp).take(chosen) - lengths, lengths)

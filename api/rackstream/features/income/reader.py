@@ -66,7 +66,7 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Extrapolate an amount to `now`, rounding down. On an idle chain, the last block is old."""
+    """Extrapolate an amount to `now`, rounding down, since the last block may be long ago."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6

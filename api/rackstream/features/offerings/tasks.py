@@ -10,8 +10,8 @@
 | freeze a lost wallet | it has shares or income; before 0.4.0, also a subscription or loan |
 
 The minimum is the keeper's `least_usd6`. Before release 0.5.0, the keeper does not pay the supplier
-while a change of the payee is pending. Before release 0.4.0, it also postpones the test then,
-because in those contracts a passed test pays the supplier at once.
+while a change of the payee is pending. Before release 0.4.0, such a pending change also postpones
+the test, because in those contracts a passed test pays the supplier at once.
 """
 
 from __future__ import annotations
@@ -200,7 +200,8 @@ class OfferingTasks(TaskFinder):
 
 
 class LostWalletTasks(TaskFinder):
-    """Freezes lost wallets before money is due to them, since anybody could trigger the payment."""
+    """Freezes lost wallets early. Once money is due to such a wallet, anybody could have it
+    paid."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
@@ -248,7 +249,8 @@ class LostWalletTasks(TaskFinder):
 
 
 class DeliveryWatch(TaskFinder):
-    """Warns if a dispute could delay a test so that the supplier is not paid (before 0.4.0)."""
+    """Warns if a dispute could delay the acceptance test so long that the supplier is not paid.
+    This can happen only before release 0.4.0."""
 
     LOOP = "watch"
 

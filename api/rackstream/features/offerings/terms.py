@@ -75,8 +75,8 @@ class TermSheet:
 
     @property
     def locked_until(self) -> dict[str, int]:
-        """Map each investor class that is still locked up to the Unix time at which that ends. The
-        charter and the share's current limits each have a date, and the earlier one applies."""
+        """Map each investor class that is still locked up to the Unix time when its lock-up ends.
+        The charter and the share's current limits each have a date, and the earlier one applies."""
         ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 

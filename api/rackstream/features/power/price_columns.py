@@ -141,7 +141,8 @@ class PriceUnit:
 
 
 def _moneys(text: str) -> set[str]:
-    """Find the currencies in a text, such as `SpotPriceDKK`. A price unit takes precedence."""
+    """Find the currencies in a text, such as `SpotPriceDKK`. If the text has a price unit, return
+    only that unit's currency."""
     if unit := PriceUnit.find(text):
         return {unit.money}
     words = {word.casefold() for word in _MONEY.findall(text) if word != "CT"}  # Connecticut

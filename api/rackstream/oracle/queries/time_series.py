@@ -40,7 +40,7 @@ MIN_STEP_SECONDS: Final = 60
 MAX_SECONDS: Final = 31 * 86_400
 
 MAX_SAMPLES: Final = 500_000
-"""The most samples that one request may read. So many take a few seconds to process."""
+"""The most samples that one request may read. Processing this many takes a few seconds."""
 
 MAX_GPUS_FROM_SAMPLES: Final = 50_000
 """The most GPUs for which figures are computed from samples. A larger cluster produces more than

@@ -45,7 +45,8 @@ def mark_unpaid(request: Request) -> None:
 
 
 class Allowance:
-    """Allows each client `per_second` requests a second. It can save up BURST_SECONDS of these."""
+    """Allows each client `per_second` requests a second. A client can save up its unused allowance
+    for at most BURST_SECONDS, and then spend it in a burst."""
 
     def __init__(self, per_second: int, now: Callable[[], float] = time.monotonic) -> None:
         self._step = 1 / per_second

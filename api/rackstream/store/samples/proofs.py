@@ -152,8 +152,8 @@ class ProofStore:
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
-        """Return three counts: the cluster's proofs in `epoch` by shard, all clusters' claims to
-        chips up to `epoch`, and all clusters' manifests."""
+        """Count the cluster's proofs in `epoch`, per shard. Also return two totals over all
+        clusters: the number of claims to chips up to `epoch`, and the number of manifests."""
         by_shard = await self._database.fetch(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",

@@ -1,4 +1,4 @@
-"""The tables of a service's database. Every database has all of them; a service uses its own.
+"""The tables of all services. Every database has all tables, but a service uses only its own.
 
 Times are Unix milliseconds (`_ms`) or seconds (`_at`). Hashes, addresses and signatures are raw
 bytes.

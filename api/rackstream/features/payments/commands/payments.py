@@ -68,7 +68,7 @@ async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> No
 @payment.sends("request-withdrawal", signer="the customer")
 @_dollars_argument
 async def request_withdrawal(run: Run, usd6: int) -> None:
-    """Request a withdrawal, which you can make one to two days later. Request 0 to cancel it."""
+    """Ask to withdraw money. You can withdraw one to two days later. To cancel, ask for 0."""
     from rackstream.features.payments import plans
 
     sent = await run.send(await plans.request_withdrawal(run.platform, run.address, usd6))

@@ -51,7 +51,8 @@ class ChainMoment(NamedTuple):
 
 
 class LoanPhase(StrEnum):
-    """A loan's phase. In RETIRED, the cluster has retired, so only its sale can repay the loan."""
+    """A loan's phase. RETIRED means that the cluster has retired, so only the proceeds of the
+    cluster's sale can repay the loan."""
 
     RUNNING = "running"
     CALLED = "called"
@@ -95,7 +96,7 @@ class LoanPosition:
 
     @property
     def floor_usd6(self) -> int:
-        """The lowest price at which a share can be sold now; 0 without shares that could move."""
+        """The lowest price at which a share can be sold now; 0 if there are no unfrozen shares."""
         held, min_holding = self.shares - self.frozen_shares, self.stored.least_holding
         counted = held - min_holding if held > min_holding else held
         return -(-self.debt_usd6 * UNIT // counted) if counted else 0
@@ -122,7 +123,8 @@ class ShareLoanReader:
 
     async def funded(self, posted: Iterable[PostedLoanOffer], at: At) -> list[FundedLoanOffer]:
         """Read how much of each offer its lender can fund now. The result is sorted by cluster.
-        Then funded offers come first, then those open to any borrower, and the rate breaks ties."""
+        Within a cluster, funded offers precede unfunded ones, public offers precede reserved ones,
+        and the interest rate breaks ties."""
         offers = list(posted)
         makers = {offer.terms.maker for offer in offers}
         found = await map_concurrently(lambda maker: self.funds_of(maker, at), makers, _PARALLEL)
@@ -146,7 +148,8 @@ class ShareLoanReader:
         return min(held, approved)
 
     async def loans_of(self, book: ShareLoanBook, account: Address, at: At) -> list[LoanHistory]:
-        """List the loans that `account` gave, and those that its owner took with any wallet."""
+        """List the loans in which `account` is the lender, or any wallet of its owner the
+        borrower."""
         if not book.loans:
             return []
         identity = self._platform.identity
