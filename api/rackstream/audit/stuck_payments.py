@@ -92,7 +92,7 @@ class StuckPaymentFinder:
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
     async def follow(self, to_block: int) -> None:
-        """Read new events through `to_block`, which must be final if this object is used again.
+        """Read new events up to `to_block`. If you will call this again, pass a finalised block.
 
         Raises Unavailable or ChainError. The next call then continues from the saved progress.
         """

@@ -1,4 +1,4 @@
-"""`rackstream dev`, with the verb that needs ape."""
+"""Defines `rackstream dev export-abis`, which compiles the contracts with ape."""
 
 from __future__ import annotations
 

@@ -184,7 +184,7 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     @property
     def exporter_urls(self) -> tuple[str, ...]:
-        """The URLs of the exporters of the source dcgm or amd."""
+        """The URLs of the metrics exporters, used if `source` is `dcgm` or `amd`."""
         return comma_separated(self.amd_url if self.source is SourceKind.AMD else self.dcgm_url)
 
     @field_validator("reporters")

@@ -145,8 +145,8 @@ select owner, balance from (
 class IndexedAccount:
     """A holder's income account and its cluster's income stream, at one point in time.
 
-    That time is `seconds[place]`, where `seconds` is the argument of `accounts_at`. `is_own` is
-    false for income that another owner has assigned to the holder.
+    `accounts_at` takes a list of times, and `place` is this record's index in that list. `is_own`
+    is false for income that another owner has assigned to the holder.
     """
 
     place: int

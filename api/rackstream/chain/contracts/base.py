@@ -1,4 +1,4 @@
-"""The base class of all contracts: calls by name, steps and events."""
+"""The base class of contract wrappers. It calls functions, plans transactions and reads events."""
 
 from __future__ import annotations
 

@@ -290,7 +290,7 @@ class Life:
         self._refinanced_usd6 = self._model.refinance(self._now)
 
     def _decide_sweep(self, result: MonthResult) -> None:
-        """Start or end the cash sweep. While debt coverage is too low, all income repays loans."""
+        """Start the cash sweep if debt service coverage is too low, and end it otherwise."""
         if not self._plan.coverage_bps or result.coverage_bps is None:
             return
         before = [loan.is_swept for loan in self._model.loans]

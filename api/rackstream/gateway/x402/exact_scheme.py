@@ -68,8 +68,7 @@ because each failure costs gas.
 """
 
 TIMEOUT_SECONDS: Final = 720
-"""Offers ask for a payment that is valid this long: the longest answer, plus 2 minutes to
-settle."""
+"""How long an x402 payment must stay valid: 10 minutes for the answer, and 2 to settle it."""
 
 SETTLE_SECONDS: Final = 20.0
 """The time to wait for a settlement before reporting it as pending."""
