@@ -1,4 +1,4 @@
-"""Watches a cluster's leases, and has the operator's hook program grant or revoke access."""
+"""Watches a cluster's leases, and runs the operator's hook program to grant or revoke access."""
 
 from __future__ import annotations
 

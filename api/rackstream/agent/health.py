@@ -1,4 +1,4 @@
-"""The agent's health over HTTP: `/livez` and `/readyz`."""
+"""Serves the agent's health endpoints, `/livez` and `/readyz`, over HTTP."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ async def serving_health(
     reporters: Sequence[str],
     unproven: Callable[[], Sequence[str]] = tuple,
 ) -> AsyncIterator[None]:
-    """Serve the health endpoints inside the context, if `port` is set. Raises PortTaken."""
+    """Serve the health endpoints during the `with` block, if `port` is set. Raises PortTaken."""
     if port is None:
         yield
         return
@@ -34,7 +34,7 @@ async def serving_health(
         return web.json_response({"isAlive": True})
 
     async def get_readyz(_: web.Request) -> web.Response:
-        """200 if samples are collected and stored, else 503 with the reason."""
+        """Return 200 if samples are being collected and stored, or else 503 with the reason."""
         failures = [] if sampler.failure is None else [sampler.failure]
         return web.json_response(
             {

@@ -49,7 +49,7 @@ _SOURCES: Final = {IncomeKind.INFERENCE: Source.INFERENCE, IncomeKind.OTHER: Sou
 
 
 def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
-    """Build the periods of each related party from a cluster's events, given oldest first."""
+    """List the periods in which accounts were related parties. `events` must be oldest first."""
     ended: list[Relation] = []
     lasting: dict[Address, Relation] = {}
     for event in events:
@@ -141,7 +141,7 @@ class RevenueAuditor(EventReader):
         return relations_of(events)
 
     async def measured(self, since: int, to: int) -> Mapping[Epoch, ClusterFigures]:
-        """The figures that became final in these blocks."""
+        """Read the hourly figures that became final in blocks `since` to `to`."""
         return {
             Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
             for event in await self._list_cluster_events(self._oracle, ("FiguresFinal",), since, to)
@@ -154,7 +154,8 @@ class RevenueAuditor(EventReader):
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 
     async def paid(self, since: int, to: int, most: int | None = None) -> list[Payment]:
-        """The payments for the cluster in these blocks: inference, rent, then other income."""
+        """List the cluster's income in blocks `since` to `to`: inference, rent, then other
+        income."""
         allocated = await self._list_cluster_events(self._payments, ("IncomeAllocated",), since, to)
         received = [
             event
@@ -226,12 +227,13 @@ class RevenueAuditor(EventReader):
     def _cluster_events(
         self, contract: Contract, names: Sequence[str], since: int, to: int
     ) -> AsyncIterator[DecodedEvent]:
-        """Yield a contract's events for this cluster. Each must index the cluster id first."""
+        """Yield a contract's events for this cluster. The cluster id must be each event's first
+        indexed argument."""
         start = max(since, self._blocks[contract.ABI])
         return self._events_oldest_first(contract, names, start, to, word(self._cluster_id))
 
     async def first_block(self, epoch: Epoch, to: Block) -> int:
-        """Find an epoch's first block, but no block before the registry's deployment."""
+        """Find an epoch's first block, or the registry's deployment block if that is later."""
         low, high, begins = self._blocks[self._registry.ABI], to.number, epoch_start(epoch)
         if await self._block_time(low) >= begins:
             return low

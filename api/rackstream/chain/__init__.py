@@ -1,1 +1,1 @@
-"""Access to the chain: nodes, contracts, deployment records, events."""
+"""Provides access to the chain's nodes, contracts and events, and to deployment records."""

@@ -34,7 +34,7 @@ _ALIGNED_BLOCKS: Final = 256
 """The cached range is extended in steps of this many blocks, not with every new block."""
 
 _PAGE_BLOCKS: Final = 50_000
-"""The most blocks whose events are loaded into memory at once."""
+"""The maximum number of blocks whose events are loaded into memory at once."""
 
 _SEARCH_BLOCKS: Final = 20_000
 """If a range has at least this many blocks, it is worth finding a contract's creation block by

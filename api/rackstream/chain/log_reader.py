@@ -28,10 +28,10 @@ WINDOW_BLOCKS: Final = 10_000
 """The most blocks in one request. Providers that set no limit still answer quickly at this size."""
 
 MAX_ADDRESSES: Final = 500
-"""The most contract addresses in one request for events. Nodes accept about a thousand."""
+"""The maximum number of addresses in one request for events. Nodes accept about a thousand."""
 
 RECENT_BLOCKS: Final = 1_000
-"""The newest blocks, whose events every node has."""
+"""The number of recent blocks for which every node is assumed to have the events."""
 
 _RETRY_SECONDS: Final = 15.0
 """The delay before checking again whether a node that lacked old events now has them."""
@@ -87,17 +87,17 @@ class LogWindow:
 
 @dataclass(frozen=True, slots=True)
 class LogFilter:
-    """Selects events by address and topics. None matches any topic."""
+    """Selects events by address and topics. A `None` in `topics` matches any topic."""
 
     addresses: Sequence[Address]
     topics: Sequence[bytes | Sequence[bytes] | None]
 
     def request(self, first: int, last: int) -> dict[str, object]:
-        """The parameter of `eth_getLogs` for these blocks, inclusive."""
+        """Build the `eth_getLogs` parameter for blocks `first` to `last`, inclusive."""
         return self._selection() | {"fromBlock": hex(first), "toBlock": hex(last)}
 
     def block_request(self, block_hash: bytes) -> dict[str, object]:
-        """The parameter of `eth_getLogs` for one block, named by its hash (EIP-234)."""
+        """Build the `eth_getLogs` parameter for the block that has this hash (EIP-234)."""
         return self._selection() | {"blockHash": to_hex(block_hash)}
 
     def matches(self, log: Log) -> bool:
@@ -162,7 +162,8 @@ class LogReader:
                 return found, blocks
 
     async def require_history(self) -> None:
-        """Raise EventsUnavailable if the node no longer has `origin`'s creation event."""
+        """Raise EventsUnavailable if the node no longer has the events from the deployment of the
+        contract `origin`."""
         now = asyncio.get_running_loop().time()
         if now < self._has_history_until:
             return

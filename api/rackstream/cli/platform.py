@@ -1,4 +1,4 @@
-"""`rackstream platform`, with the verbs that need a compiler or several features."""
+"""Adds to `rackstream platform` the subcommands that need a compiler or several features."""
 
 from __future__ import annotations
 

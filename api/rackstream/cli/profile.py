@@ -1,4 +1,4 @@
-"""`rackstream profile`: the chain, deployment record and account that commands use."""
+"""Defines `rackstream profile`, which selects the chain, deployment record and account to use."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ def view(name: str | None, is_json: bool) -> None:
 @profile.command()
 @click.argument("name")
 def remove(name: str) -> None:
-    """Delete a profile. Accounts and deployment records stay."""
+    """Delete a profile. Accounts and deployment records are not deleted."""
     from rackstream.kit.cli import profiles
 
     stored = profiles.load()

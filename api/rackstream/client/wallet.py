@@ -45,11 +45,11 @@ class Wallet:
         return await self._payments.account(self.address)
 
     async def dollars(self) -> int:
-        """Return the stablecoin in the wallet itself, in 10⁻⁶ dollars."""
+        """Return the wallet's own stablecoin balance, in 10⁻⁶ dollars."""
         return await self._stablecoin.balance_of(self.address)
 
     async def now(self) -> int:
-        """The newest block's time. Compute deadlines and expiry times from it."""
+        """Return the newest block's time. Compute deadlines and expiry times from this value."""
         return (await self._client.block()).time
 
     # -- deposits ---------------------------------------------------------------------------------
@@ -150,7 +150,7 @@ class Wallet:
         return await self._act("requestWithdrawal", amount_usd6)
 
     async def withdraw(self) -> Receipt:
-        """Carry out the requested withdrawal. Raises ContractReverted if it is not due."""
+        """Execute the requested withdrawal. Raises ContractReverted if it is not due yet."""
         return await self._act("withdraw")
 
     # -- transactions -----------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""The gateway's responses to errors."""
+"""Converts the gateway's errors to HTTP responses."""
 
 from __future__ import annotations
 

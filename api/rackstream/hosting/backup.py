@@ -184,7 +184,8 @@ def _copy_events(source: Path, target: Path) -> bool:
 
 
 def _require_same_machine(content: dict[str, Any], folder: Path, source: Path) -> None:
-    """Raise ConfigurationError if the folder belongs to another chain, platform or cluster."""
+    """Raise ConfigurationError if the backup and the folder differ in chain, platform or
+    cluster."""
     stored = _identity(content["config"], content["files"].get)
 
     def text_of(name: str) -> str | None:
@@ -245,7 +246,7 @@ def _decrypted(cipher: AESGCM, path: Path) -> Iterator[bytes]:
 
 
 def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
-    """Extract, verify and decrypt a backup. Returns the content of `secrets`."""
+    """Extract, verify and decrypt a backup. Returns the content of its file `secrets`."""
     cipher = _cipher(password)
     try:
         with tarfile.open(source) as archive:

@@ -1,4 +1,4 @@
-"""The commands that work on `rackstream.toml`."""
+"""Defines the commands that set up and run the services configured in `rackstream.toml`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads `rackstream.toml`. `scaffold.py` writes it, and docs/live.md describes it."""
+"""Reads `rackstream.toml`, which `scaffold.py` writes and docs/live.md describes."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ SERVICES: Final = {
     "admissions": ServiceKind("admissions", AdmissionsSettings),
     "web": ServiceKind("web", WebSettings),
 }
-"""The services by the name of their section."""
+"""The kinds of service, keyed by the name of their section in `rackstream.toml`."""
 
 _PUBLIC: Final = ("reporter", "gateway", "web")
 """The services that can have a `publicUrl`."""
@@ -74,7 +74,8 @@ _DERIVED: Final = {
 
 @dataclass(frozen=True)
 class Sale:
-    """A `[[sell]]` section: models of one server, priced in 10⁻⁶ dollars per million tokens."""
+    """A `[[sell]]` section, which offers one server's models. Prices are in 10⁻⁶ dollars per
+    million tokens."""
 
     url: str = field(repr=False)
     models: tuple[str, ...]
@@ -122,7 +123,7 @@ class Config:
 
     @property
     def platform_file(self) -> str | None:
-        """The URL of the `platform.json` of the platform that the user joined; otherwise None."""
+        """The URL of `platform.json`, if the user joined a platform by that URL; otherwise None."""
         url = self.platform or ""
         return url if "://" in url and url.endswith(PATH) else None
 
@@ -291,7 +292,7 @@ def _public_urls(document: Mapping[str, Any], chain_id: int) -> dict[str, str]:
 
 
 def _roles(document: Mapping[str, Any], problems: Problems) -> dict[str, Address]:
-    """The addresses in `[roles]`, keyed by the field names of `RoleHolders`."""
+    """Parse the addresses in `[roles]`, and key them by the field names of `RoleHolders`."""
     table = problems.check(as_table, document.get("roles", {}), "roles") or {}
     check_keys(table, set(map(to_camel, ROLES)), "[roles]", problems.add)
     found = {role: problems.check(parse_address, table.get(to_camel(role)), role) for role in ROLES}

@@ -17,7 +17,7 @@ from rackstream.kit.cli.accounts import password_file_of
 from rackstream.kit.processes import Program, is_answering
 
 RESTORED_FILE: Final = "restored"
-"""A file in the data folder with the Unix second of the last restore."""
+"""The name of the file, in the data folder, that holds the Unix time of the last restore."""
 
 _READY_SECONDS: Final = 120.0
 
@@ -30,7 +30,7 @@ def urls_of(config: Config) -> dict[str, str]:
 
 
 def embedded(config: Config) -> list[str]:
-    """The services whose database is in the machine's own PostgreSQL."""
+    """List the services whose database is in the machine's own PostgreSQL."""
     names = (name for name in config.services if name != "agent")
     return [name for name in names if not setting_of(config, name, "database_url")]
 

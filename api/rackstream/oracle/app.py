@@ -1,4 +1,4 @@
-"""The reporter as a web application."""
+"""Builds the reporter's web application."""
 
 from __future__ import annotations
 

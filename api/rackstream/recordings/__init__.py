@@ -1,1 +1,1 @@
-"""Recorded and synthetic traces of GPUs and inference requests."""
+"""Provides recorded and synthetic traces of GPU activity and of inference requests."""

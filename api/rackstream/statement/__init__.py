@@ -1,1 +1,1 @@
-"""`rackstream statement`: a holder's yearly income statement, for tax returns."""
+"""Implements `rackstream statement`, which lists a holder's yearly income for tax returns."""

@@ -24,7 +24,7 @@ class GpuSetStore:
     async def add(
         self, cluster_id: ClusterId, root: Digest, gpus: GpuTable, received_at_ms: int
     ) -> None:
-        """Store a manifest; no effect if its root exists."""
+        """Store a manifest. Does nothing if the cluster already has a manifest with this root."""
         async with driver(self._database.writing()) as connection:
             await connection.execute(
                 "insert into gpu_sets (cluster_id, root, manifest, roster, received_at_ms)"
@@ -37,7 +37,7 @@ class GpuSetStore:
         return bool(await self._database.fetch(query, cluster=cluster_id, root=root))
 
     async def table(self, cluster_id: ClusterId, root: Digest) -> GpuTable | None:
-        """The manifest with this root; None if it is unknown."""
+        """Return the manifest that has this root; None if there is none."""
         query = (
             "select manifest, roster from gpu_sets"
             " where cluster_id = %(cluster)s and root = %(root)s"

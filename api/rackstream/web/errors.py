@@ -25,7 +25,7 @@ _log = structlog.get_logger("rackstream.web")
 
 
 class NoHoldings(NotFound):
-    """A valid address that has never held shares of these clusters."""
+    """The address is valid, but has never held shares of these clusters."""
 
     code = "no-holdings"
 

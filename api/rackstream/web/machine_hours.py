@@ -1,4 +1,4 @@
-"""Charts of a cluster's GPU time in its last final hours."""
+"""Draws charts of a cluster's GPU time in the most recent hours that have final figures."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class MachineHours:
 
     @property
     def until(self) -> int:
-        """The Unix second at which the last hour ends."""
+        """The Unix time at which the last hour ends."""
         return epoch_end(max(self.figures))
 
     def availability(self) -> str:

@@ -1,4 +1,4 @@
-"""Reads GPUs through Prometheus exporters: requests, and lines of metrics."""
+"""Reads GPUs by requesting metrics from Prometheus exporters and parsing the responses."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _SHOWN_CHARS = 300
 
 
 class Unit(NamedTuple):
-    """Converts a metric to an integer: multiply by `scale`. Results above `highest` are invalid."""
+    """The factor (`scale`) that converts a metric to an integer, and the highest valid result."""
 
     scale: Decimal
     highest: int
@@ -53,7 +53,7 @@ class Metric(NamedTuple):
 
 
 def metrics_in(text: str, units: Mapping[str, Unit]) -> tuple[list[Metric], list[str]]:
-    """Parse the metrics named in `units`. Returns them, and a message per invalid line."""
+    """Parse the metrics named in `units`. Returns the metrics and a message per invalid line."""
     metrics: list[Metric] = []
     invalid: list[str] = []
     for line in text.split("\n"):
@@ -86,7 +86,7 @@ Resolve = Callable[[str], Awaitable[Sequence[str]]]
 
 
 async def addresses_of(host: str) -> Sequence[str]:
-    """The IP addresses of a host, all of one family. Raises OSError."""
+    """Resolve a host to its IP addresses, either all IPv4 or all IPv6. Raises OSError."""
     found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     return sorted({str(address[0]) for family, *_, address in found if family == found[0][0]})
 

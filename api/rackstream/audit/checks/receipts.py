@@ -77,7 +77,7 @@ class ReceiptCheck:
         self._start = platform.block_of("InferencePayments")
         self._collected = Counter[KeyChannel]()
         self._signed: dict[KeyChannel, dict[Address, int]] = {}
-        """The highest voucher of each key."""
+        """The highest voucher amount that each key has signed."""
         self._charges = Charges(source.receipts, source.listed_until)
         self._roots: dict[tuple[Address, Digest], Place] = {}
         self._leaves: dict[Digest, Place] = {}
@@ -126,7 +126,7 @@ class ReceiptCheck:
         return findings
 
     async def _amounts(self, collection: _Collection) -> Finding:
-        """Compare a collection with its payments, and with what the clusters got."""
+        """Compare a collection's total with its payments and with the clusters' income from it."""
         subject = f"{collection.subject}, amounts"
         lines = [
             Line("sum of the payments", sum(_amounts_of(collection)), collection.paid_usd6),
@@ -174,7 +174,8 @@ class ReceiptCheck:
         return Finding(Section.RECEIPTS, subject, collection.place, lines)
 
     async def _receipts(self, collection: _Collection) -> AsyncIterator[Finding]:
-        """Compare the root with the published leaves, and the amounts with the known receipts."""
+        """Check a collection's Merkle root against the published leaves, and its amounts against
+        the known receipts."""
         self._roots.setdefault((collection.gateway, collection.root), collection.place)
         leaves: Sequence[Digest] | None = None
         try:
@@ -298,7 +299,7 @@ def _add(current: _Collection | None, event: TimedEvent, settler: Address) -> No
 
 
 def _paid_by(collection: _Collection) -> Counter[KeyChannel]:
-    """The amount that each key paid in a collection of vouchers."""
+    """Return the amount that each key paid in a collection of vouchers."""
     paid = Counter[KeyChannel]()
     for entry in map(CollectedEntry.of, collection.entries):
         paid[KeyChannel(entry.payer, entry.key_tail, collection.gateway)] += entry.amount_usd6

@@ -61,7 +61,7 @@ class RecomputedShard:
 
 
 def recompute_lines(hour: ShardHour, lines: bytes) -> RecomputedShard:
-    """Recompute a shard from signed JSON, one batch a line."""
+    """Recompute a shard from lines of JSON, each of which holds one signed batch."""
     return _recompute(hour, lines.splitlines(), parse_batch)
 
 

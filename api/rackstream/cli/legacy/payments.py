@@ -1,4 +1,4 @@
-"""The old spellings of `rackstream payment` and `rackstream model`."""
+"""Keeps the old names of the `rackstream payment` and `rackstream model` commands working."""
 
 from __future__ import annotations
 

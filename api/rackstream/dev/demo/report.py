@@ -1,4 +1,4 @@
-"""The demo's full report as tables, and the same figures as JSON (`summary.json`)."""
+"""Formats the demo's full report as tables, and the same figures as JSON (`summary.json`)."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _words(name: str) -> str:
 
 
 def hour(at: int) -> str:
-    """Format a Unix second as a date and time in UTC."""
+    """Format a Unix timestamp as a date and time in UTC."""
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M")
 
 

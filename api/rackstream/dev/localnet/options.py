@@ -1,4 +1,4 @@
-"""Options that `rackstream demo` and `rackstream up` share."""
+"""Defines the options that `rackstream demo` and `rackstream up` have in common."""
 
 from __future__ import annotations
 

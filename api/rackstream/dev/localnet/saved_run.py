@@ -36,7 +36,7 @@ _FILE = "run.json"
 
 
 class StateRefused(ProcessFailure):
-    """The state of an earlier run cannot be continued. It is not changed."""
+    """An earlier run cannot be continued. Its saved state is left unchanged."""
 
     def __init__(self, folder: Path, why: str) -> None:
         super().__init__(

@@ -35,7 +35,7 @@ from rackstream.types import SIGNATURE_BYTES, ZERO_DIGEST, Address, Digest, Sign
 
 MAX_TEXT_CHARS: Final = 4_096
 MAX_ENTRIES: Final = 1_024
-"""The maximum number of files, and of evaluations."""
+"""The maximum number of files in a statement. The same limit applies to its evaluations."""
 
 _FIELDS: Final = (
     ("modelId", "bytes32"),
@@ -90,7 +90,7 @@ class ModelStatement:
         return model_id_of(self.owner, self.name)
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the owner signs. `domain` comes from `model_domain`."""
+        """Build the message that the owner signs. `domain` comes from `model_domain`."""
         evaluations = b"".join(_hashed(item.name) + item.result_hash for item in self.evaluations)
         values = (
             self.model_id,

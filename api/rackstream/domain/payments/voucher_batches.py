@@ -56,14 +56,15 @@ class CollectedEntry(NamedTuple):
 
 
 def key_tail(key: Address) -> int:
-    """The last 40 bits of a key, which is all that events contain."""
+    """Return the last 40 bits of a key. Events contain only this part of the key."""
     return int.from_bytes(address_bytes(key)) & _KEY_TAIL
 
 
 def unpack_vouchers(
     batch: bytes, domain: Eip712Domain, gateway: Address
 ) -> Sequence[PackedVoucher]:
-    """Decode the vouchers of `collect`. `domain` is from `payments_domain`. Raises Malformed."""
+    """Decode the vouchers that were passed to the contract's `collect` function. `domain` comes
+    from `payments_domain`. Raises Malformed."""
     vouchers, at = [], 0
 
     def read(size: int) -> bytes:
@@ -98,7 +99,7 @@ def unpack_vouchers(
 def _signer(
     domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int, compact: bytes
 ) -> Address | None:
-    """The signer of a compact signature (ERC-2098); None if it is invalid."""
+    """Recover the signer of a compact signature (ERC-2098); None if the signature is invalid."""
     v = 27 + (compact[32] >> 7)
     signature = compact[:32] + bytes([compact[32] & 0x7F]) + compact[33:] + bytes([v])
     try:

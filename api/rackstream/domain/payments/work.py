@@ -9,7 +9,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.types import Address, ClusterId, Digest
 
 NO_MODEL: Final = Digest(bytes(32))
-"""No registered model: no royalty is due."""
+"""The model id of a payment that names no registered model, and so owes no royalty."""
 
 
 class Work(NamedTuple):
@@ -20,7 +20,7 @@ class Work(NamedTuple):
 
 
 def model_id_of(owner: Address, name: str) -> Digest:
-    """A model's id in the ModelRegistry: keccak256(abi.encode(owner, name))."""
+    """Compute a model's id in the ModelRegistry: `keccak256(abi.encode(owner, name))`."""
     text = name.encode()
     padding = bytes(-len(text) % 32)
     return keccak256(address_word(owner) + word(64) + word(len(text)) + text + padding)

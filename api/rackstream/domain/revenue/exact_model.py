@@ -75,7 +75,7 @@ class LoanModel:
     prepaid: int = 0
     is_swept: bool = False
     is_called: bool = False
-    """Whether the cluster has retired, so that everything is due."""
+    """Whether the cluster has retired, which makes the whole loan due."""
     lender: DividedMoney = field(init=False)
 
     def __post_init__(self) -> None:
@@ -83,7 +83,7 @@ class LoanModel:
         self.lender = DividedMoney(self.service.lent_usd6)
 
     def interest_at(self, now: int) -> int:
-        """Interest so far, rounded up."""
+        """Return all interest accrued up to `now`, rounded up."""
         scaled = self.interest + self.principal * self.service.rate_bps * (now - self.until)
         return _up(scaled, INTEREST_SCALE)
 
@@ -130,9 +130,9 @@ class LifeModel:
 
     terms: CostTerms
     starts_at: int
-    """The first measured second."""
+    """The Unix time at which the cluster's measurement starts."""
     holdings: Sequence[int]
-    """The holders' shares, in 10⁻⁶ of a share."""
+    """The number of shares that each holder owns, in millionths of a share."""
     loans: list[LoanModel] = field(default_factory=list)
     cushion_usd6: int = 0
     """The target size of a reserve for operating cost and debt service. This reserve exists only in
@@ -258,7 +258,7 @@ class LifeModel:
         )
 
     def holder_usd6(self, number: int) -> int:
-        """Income of a holder, once everything has streamed."""
+        """Return a holder's total income, once all distributed income has been paid out."""
         return self.stream.of(self.holdings[number])
 
     def proceeds_usd6(self, number: int) -> int:

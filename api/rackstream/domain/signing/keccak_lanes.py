@@ -16,7 +16,7 @@ from llvmlite import binding, ir  # type: ignore[import-untyped]
 from numpy.typing import NDArray
 
 WIDTH: Final = 8
-"""States in a vector."""
+"""The number of Keccak states that one vector processes in parallel."""
 
 LANES: Final = 25
 """Words of 64 bits in a state. The lane (x, y) is at x + 5y."""

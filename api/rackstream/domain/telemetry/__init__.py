@@ -1,1 +1,1 @@
-"""GPU samples, hourly epochs, and the figures and reports computed from them."""
+"""Defines GPU samples, hourly epochs, and the figures and reports computed from the samples."""

@@ -24,7 +24,7 @@ from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
 CLOSING_SECONDS: Final = 14 * SECONDS_A_DAY
-"""The time to close an auction after bidding ends. Mirrors Auction.CLOSING_SECONDS."""
+"""The time allowed for closing an auction after bidding ends. Mirrors Auction.CLOSING_SECONDS."""
 
 _EVENTS: Final = ("BidPlaced", "AuctionClosed")
 _PARALLEL_CALLS: Final = 8
@@ -196,7 +196,7 @@ class AuctionReader:
 
 
 async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:
-    """Return the addresses, by rank, of the defaulted loans that can force a sale."""
+    """Find the defaulted loans that can force a sale. Returns their addresses, keyed by rank."""
     facilities = await facilities_of(vehicle, at)
     states = await asyncio.gather(*(facility.is_in_default(block=at) for facility in facilities))
     return {

@@ -87,7 +87,7 @@ class Forecast:
 
 
 class Basis(StrEnum):
-    """The source of the assumed rent and hours sold."""
+    """The source of an outlook's assumptions about the rent and the number of hours sold."""
 
     MEASURED = "measured"
     FORECAST = "forecast"

@@ -1,4 +1,4 @@
-"""Pages, wallet routes and REST routes of income: waterfalls, portfolios, claims."""
+"""Defines the pages, wallet routes and REST routes for waterfalls, portfolios and claims."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ async def get_payee(request: Request, address: str, clusters: str, payee: str) -
 
 @routes.page("/portfolio/{address}/payments")
 async def payments_page(request: Request, address: str, before: str | None = None) -> Response:
-    """The payments to an account, newest first."""
+    """Show the payments to an account, newest first."""
     queries = index_for_page(site_of(request))
     site = site_of(request)
     owner = parse_address(address, "address")

@@ -142,7 +142,7 @@ async def get_held_leases(
 
 @routes.api("/v1/leases/{id}", "Get a lease", 404)
 async def get_lease(request: Request, lease_id: _LeaseId) -> LeaseAnswer:
-    """The lease's terms, each settlement with its refund, and announced curtailments."""
+    """Returns the lease's terms, each settlement with its refund, and announced curtailments."""
     cache = site_of(request).get(LeaseCache)
     block = (await site_of(request).get(ChainReader).latest()).block
     book = await cache.leases(block)

@@ -14,7 +14,7 @@ from rackstream.kit.caches import cached
 
 
 class IncomeChecker:
-    """Checks a cluster's income against its GPUs' work. Raises Unavailable or ChainError."""
+    """Checks a cluster's income against the work its GPUs did. Raises Unavailable or ChainError."""
 
     def __init__(self, offerings: OfferingCache, leases: LeaseCache) -> None:
         self._offerings, self._leases = offerings, leases

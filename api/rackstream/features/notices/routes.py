@@ -1,4 +1,5 @@
-"""The REST routes of a cluster's notices and protections, and their templates."""
+"""Defines the REST routes for a cluster's notices and protections, and registers the templates that
+display them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""`rackstream platform` and `rackstream dev`."""
+"""Defines `rackstream platform`, which manages the contracts, and `rackstream dev`, which has tools
+for test networks and contract development."""
 
 from __future__ import annotations
 

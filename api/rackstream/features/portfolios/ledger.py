@@ -1,4 +1,4 @@
-"""An account's purchases, sales, subscriptions, refunds and loans to clusters, from events."""
+"""Lists an account's trades, subscriptions, refunds and loans to clusters, based on events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tables that `rackstream portfolio view` prints for positions and a valuation."""
+"""Builds the tables of positions and their valuation that `rackstream portfolio view` prints."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Power bills and curtailments as tables."""
+"""Formats power bills and curtailments as tables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The typed wrapper of the ShareMarket."""
+"""Provides a typed wrapper for the ShareMarket contract."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class ShareOffer:
 
     @property
     def reserved_for(self) -> Address | None:
-        """The only account that may take it; None for anyone."""
+        """The only account that may accept the offer; None if any account may."""
         return None if self.taker == ZERO_ADDRESS else self.taker
 
     def seller_and_buyer(self, taker: Address) -> tuple[Address, Address]:
@@ -37,7 +37,7 @@ class ShareOffer:
         return -(-scaled // UNIT) if self.is_sale else scaled // UNIT
 
     def shares_for(self, usd6: int) -> int:
-        """Compute the most shares, in millionths, that `usd6` pays for at this offer's price."""
+        """Return how many shares, in millionths, `usd6` can buy at this offer's price."""
         return (usd6 * UNIT + (0 if self.is_sale else UNIT - 1)) // self.price_usd6
 
 

@@ -1,4 +1,4 @@
-"""Offers and trades as tables."""
+"""Formats offers and trades as tables."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from typing import Final
 from rackstream.store.processes import PAYER_PARTITIONS
 
 HALF_LIFE_SECONDS: Final = 30.0
-"""A request's weight halves after this time."""
+"""The time after which a past request counts half as much towards the load."""
 
 _MIN_REQUESTS: Final = 1_000
 """With fewer recent requests in total (about 23 a second), differences in load are ignored."""
@@ -32,7 +32,7 @@ class RecentRequests:
         self._aged_at: float | None = None
 
     def report(self, now: float) -> list[int]:
-        """The request counts by partition, with less weight for older requests."""
+        """Return the request count of each partition. Older requests have less weight."""
         seconds = 0.0 if self._aged_at is None else now - self._aged_at
         factor, self._aged_at = 0.5 ** (seconds / HALF_LIFE_SECONDS), now
         self.counts = [count * factor for count in self.counts]
@@ -49,7 +49,8 @@ class Balance:
         free: Collection[int],
         reports: Iterable[Sequence[int]],
     ) -> None:
-        """`owned` lists each process's payer partitions. `reports` come from `RecentRequests`."""
+        """`owned` lists the payer partitions of each process. `reports` holds the request counts
+        from `RecentRequests.report`."""
         requests = Counter[int]()
         for report in reports:
             requests.update(dict(enumerate(report)))

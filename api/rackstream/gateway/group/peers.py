@@ -1,4 +1,4 @@
-"""Connections to the other processes of a gateway."""
+"""Manages the connections to the other processes of a gateway."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _CONNECT_SECONDS: Final = 3.0
 
 
 class Peer:
-    """Another process, and the link to it."""
+    """Another process of this gateway, and the link to that process."""
 
     def __init__(self, url: str, secret: bytes) -> None:
         self.url = url
@@ -48,7 +48,7 @@ class Peer:
 
 
 class Peers:
-    """Tracks the gateway's other processes. Each derives the same `secret` from the gateway key."""
+    """Tracks the gateway's other processes. All derive the same `secret` from the gateway's key."""
 
     def __init__(self, signer: Signer) -> None:
         signature = signer.sign(keccak256(b"Rackstream gateway: secret of its processes"))

@@ -34,10 +34,10 @@ MAX_OUTPUT_TOKENS: Final = 131_072
 """The maximum output tokens of an answer. A request that asks for more gets this limit."""
 
 MAX_ANSWERS: Final = 64
-"""The maximum answers to one request: prompts times `n`."""
+"""The maximum number of answers to one request: the number of prompts multiplied by `n`."""
 
 MAX_MESSAGES: Final = 4_096
-"""The maximum messages in a chat, or texts to embed."""
+"""The maximum number of messages in a chat, or of texts in an embeddings request."""
 
 _MAX_LOGPROBS: Final = 20
 
@@ -45,7 +45,8 @@ _TEXT_PARTS: Final = frozenset({"text", "refusal"})
 
 
 class Endpoint(StrEnum):
-    """The paid endpoints, by path. `RESPONSES` and `MESSAGES` go upstream as chat completions."""
+    """The paths of the paid endpoints. Requests to `RESPONSES` and `MESSAGES` are forwarded to the
+    model's server as chat completions."""
 
     CHAT = "/v1/chat/completions"
     RESPONSES = "/v1/responses"
@@ -272,7 +273,7 @@ class InferenceRequest:
 
 
 def _parts(endpoint: Endpoint, given: object) -> tuple[list[Any], int]:
-    """Validate the prompt field. Return its parts and the number of prompts in it."""
+    """Validate the prompt field. Returns the field's parts and its number of prompts."""
     name = _PROMPTS[endpoint]
     if isinstance(given, str) and given and endpoint is not Endpoint.CHAT:
         return [given], 1

@@ -88,7 +88,7 @@ class PaymentReservations:
             self._reserved.add((authorization.payer, authorization.nonce))
 
     def release(self, authorization: Authorization, *, has_output: bool) -> None:
-        """End a reservation; `flush` records the result."""
+        """End a reservation. A later `flush` records whether the request produced output."""
         self._reserved.discard((authorization.payer, authorization.nonce))
         self._released[authorization] = has_output
 

@@ -79,7 +79,7 @@ class X402Payment:
         """Do nothing: the amount was checked when the payment was accepted."""
 
     async def lock(self, needed: LockNeeded) -> bool:
-        """An x402 payment needs no lock."""
+        """Return False, because an x402 payment needs no lock."""
         return False
 
     async def prepare(self, work: Work) -> None:
@@ -89,7 +89,7 @@ class X402Payment:
             await self.begin(work)
 
     async def begin(self, work: Work) -> None:
-        """Settle the payment before anything is sent."""
+        """Settle the payment before any part of the answer is sent."""
         self._work = work
         if self._payment.state.is_paid and self._payment.kind is not None:
             return

@@ -30,13 +30,13 @@ class AtBlock(Protocol):
 
 
 class Notices(Protocol):
-    """The interface of `features/notices`. Features that must not import that package use this."""
+    """The interface of `features/notices`, for features that must not import that package."""
 
     async def read_many(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
-        """The notices of each cluster, for the macros of `notice_macros.html`."""
+        """Read each cluster's notices, which the macros in `notice_macros.html` display."""
 
     async def protections(self, reading: Any, cluster_id: int, party: Party) -> Sequence[object]:
-        """A party's protections, for the macros of `notice_macros.html`."""
+        """Read a party's protections, which the macros in `notice_macros.html` display."""
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None) -> list[str]:
         """Return the clusters' notices and investor protections, as lines to show before

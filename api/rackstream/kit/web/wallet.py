@@ -191,7 +191,7 @@ def chosen(offer: str) -> str:
 
 @contextmanager
 def typed() -> Iterator[None]:
-    """Turn an invalid form field into a TransactionRefused with a sentence for the page."""
+    """Convert InvalidInput from a form field into TransactionRefused, worded for the page."""
     try:
         yield
     except InvalidInput as error:

@@ -1,4 +1,4 @@
-"""The readiness of a reporter."""
+"""Defines `Health`, the result of a reporter's readiness checks."""
 
 from __future__ import annotations
 

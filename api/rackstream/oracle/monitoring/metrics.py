@@ -147,7 +147,8 @@ class Metrics(SendingMetrics):
         self._disagreements.labels(peer, reason).inc()
 
     def peer_rules(self, agree: Mapping[str, bool]) -> None:
-        """Set whether each peer's rules agree, and remove peers that are no longer reporters."""
+        """Record whether each peer computes figures by the same rules as this reporter. Remove
+        peers that are no longer reporters."""
         _replace(self._peer_rules, agree)
 
     def not_agreed(self) -> None:
@@ -158,7 +159,7 @@ class Metrics(SendingMetrics):
         self._cost.labels(purpose).observe(wei)
 
     def ages(self, seconds: Mapping[int, int]) -> None:
-        """Set each cluster's report age, and remove clusters that are no longer measured."""
+        """Set the age of each cluster's report, and remove clusters that are no longer measured."""
         _replace(self._age, seconds)
 
     def waiting(

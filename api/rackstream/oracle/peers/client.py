@@ -104,7 +104,7 @@ class Peer:
     async def proof_ids(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """Fetch the ids of the GPU attestation proofs used for a shard's root, concatenated."""
+        """Fetch the concatenated ids of the GPU attestation proofs used for a shard's root."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}/proof-ids"
         ids = await self._get(path, limit=32 * _MAX_PROOFS)
         if len(ids) % 32:
@@ -252,5 +252,5 @@ def connect(
 
 
 def among(peers: Mapping[Address, Peer], reporters: Collection[Address]) -> list[Peer]:
-    """The peers with a known URL that are in the current set of reporters."""
+    """Select the peers that have a known URL and are in the current set of reporters."""
     return [peers[address] for address in reporters if address in peers]

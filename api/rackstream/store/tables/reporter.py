@@ -1,4 +1,4 @@
-"""A reporter's tables."""
+"""Defines a reporter's database tables."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ from rackstream.types import ClusterId
 SECOND_GPUS, SECOND_IDLE_WATTS, SECOND_MAX_WATTS = 8, 60, 400
 SECOND_FAMILY = "GH100"
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
-"""The whole shares of each holder. A share costs $10."""
+"""The number of shares that each holder of the second cluster owns. A share costs $10."""
 
 _OUTSIDE_USD6 = 48 * USD
 

@@ -101,7 +101,7 @@ class ClusterReading:
 
 @dataclass(frozen=True, slots=True)
 class HoldingReading:
-    """An account's shares of one cluster, and what they earned."""
+    """An account's shares of one cluster, and the income that those shares earned."""
 
     cluster: ClusterReading
     share: ShareReading

@@ -11,7 +11,7 @@ from rackstream.features.leases.contract import Leases
 
 @dataclass(frozen=True, slots=True)
 class Curtailment:
-    """An operator's notice that `gpus` are off in these hours."""
+    """An operator's notice that a number of GPUs (`gpus`) will be switched off during `epochs`."""
 
     epochs: range
     gpus: int

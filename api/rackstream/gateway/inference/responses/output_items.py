@@ -1,4 +1,4 @@
-"""The items of a response's output, and the events that announce and complete them."""
+"""Builds the output items of a response, and the events that announce and complete each item."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class OutputItem:
         return f"{self.form.prefix}_{self.response_id}_{self.index}"
 
     def to_json(self) -> Fields:
-        """The item with its text so far."""
+        """Return the item as JSON, with the text received so far."""
         text = self._text()
         shape = self.form.item | self.details | {"id": self.id, "status": self.status}
         if self.form.part is None:
@@ -86,7 +86,7 @@ class OutputItem:
         return shape | {"content": [self._part(text)] if text else []}
 
     def begin(self) -> list[Fields]:
-        """The events that announce the item."""
+        """Return the events that announce the item."""
         events = [self._event("response.output_item.added", item=self.to_json())]
         if self.form.part is not None:
             events.append(self._text_event("response.content_part.added", part=self._part("")))
@@ -98,7 +98,7 @@ class OutputItem:
         return [] if self.form is CUSTOM_CALL else [self._delta(text)]
 
     def end(self, status: str) -> list[Fields]:
-        """The events that complete the item."""
+        """Return the events that complete the item."""
         self.status = status
         text = self._text()
         whole = {self.form.text: text} | self.form.details
