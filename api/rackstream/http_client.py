@@ -77,7 +77,7 @@ class Response:
         return self._is_complete and not self._unread
 
     async def read(self) -> bytes:
-        """The next part of the body; empty at its end. Raises ConnectionError."""
+        """Return the next part of the body, or no bytes at its end. Raises ConnectionError."""
         while not self._unread and not self._is_complete:
             await self._arrival()
         part = bytes(self._unread)
@@ -216,7 +216,7 @@ class _Connection(asyncio.Protocol):
 
 
 class _Tunnel(asyncio.Protocol):
-    """Waits for a proxy's answer to CONNECT. `status` is empty if there is none."""
+    """Waits for a proxy's answer to CONNECT. `status` is empty if the connection closes first."""
 
     def __init__(self) -> None:
         self.status: asyncio.Future[str] = asyncio.get_running_loop().create_future()
@@ -249,7 +249,7 @@ class Origin:
             raise NotConnected from None
         self.prefix = _target(parts.path + (f"?{parts.query}" if parts.query else ""))
         self.headers = {b"host": authority, b"accept-encoding": b"identity"}
-        """The headers that follow from the URL."""
+        """The request headers that are derived from the URL."""
         self.headers |= login_header(b"authorization", parts)
         self._tunnel_through = proxy if upgrades or self._server.is_tls else None
         if proxy is not None and self._tunnel_through is None:

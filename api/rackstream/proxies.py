@@ -14,7 +14,7 @@ _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 
 
 def proxy_for(url: SplitResult) -> SplitResult | None:
-    """The proxy for a URL, by `https_proxy`, `http_proxy`, `all_proxy` and `no_proxy`."""
+    """Choose a URL's proxy according to `https_proxy`, `http_proxy`, `all_proxy` and `no_proxy`."""
     proxies = getproxies()
     proxy = proxies.get(url.scheme) or proxies.get("all")
     if not proxy or url.hostname in _LOOPBACK or proxy_bypass(url.netloc.rpartition("@")[2]):
@@ -23,7 +23,7 @@ def proxy_for(url: SplitResult) -> SplitResult | None:
 
 
 def proxy_url_for(url: str) -> str | None:
-    """The proxy's URL for httpx's transports, which do not read the environment themselves."""
+    """Return the proxy's URL for httpx's transports, which do not read the environment."""
     proxy = proxy_for(urlsplit(url))
     return proxy.geturl() if proxy else None
 

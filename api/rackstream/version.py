@@ -8,7 +8,7 @@ from typing import Final
 VERSION: Final = "0.5.0"
 
 _ARCHIVED_COMMIT: Final = "$Format:%ct %H$"
-"""`git archive` fills in the commit's time and hash; see `.gitattributes`."""
+"""The commit's time and hash, which `git archive` fills in. See `.gitattributes`."""
 
 
 def full_version() -> str:
@@ -31,7 +31,7 @@ def full_version() -> str:
 
 
 def _checked_out_commit(folder: Path) -> str | None:
-    """The time and hash of HEAD, if a git repository tracks `folder`."""
+    """Return the time and hash of HEAD, if a git repository tracks `folder`."""
     from subprocess import DEVNULL, CalledProcessError, check_output
 
     def git(*arguments: str) -> str:

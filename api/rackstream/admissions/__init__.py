@@ -1,1 +1,1 @@
-"""The admission service: receives investors' applications, and admits the approved investors."""
+"""Runs the admission service, which receives applications and admits approved investors."""

@@ -20,7 +20,7 @@ _STEP_BLOCKS: Final = 2_000
 """Progress is saved after this many blocks, so that a failure does not restart the search."""
 
 _NEVER: Final = 2**40 - 1
-"""The expiry of a pledge that lasts until its taker releases it."""
+"""The expiry time that marks a pledge as lasting until the pledgee releases it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +65,8 @@ class ExpiredPledgeFinder:
                 self._expiries[pledge] = event.fields["expiresAt"]
 
     async def find(self, now: int) -> list[ExpiredPledge]:
-        """The pledges that have expired by the Unix second `now`.
-
-        Raises Unavailable or ChainError.
-        """
+        """List the pledges that have expired by Unix time `now`. Raises Unavailable or
+        ChainError."""
         found = []
         for key, expiry in list(self._expiries.items()):
             if expiry > now:

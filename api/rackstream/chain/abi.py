@@ -98,7 +98,7 @@ _WORD_BITS: Final = {
     "address": 160, "bool": 1, "bytes32": 256,
     **{f"uint{bits}": bits for bits in range(8, 257, 8)},
 }  # fmt: skip
-"""The types that `_decode_word` decodes, and the bits that they use."""
+"""The width in bits of each type that `_decode_word` decodes."""
 
 
 def _decode_word(kind: str, word: bytes) -> Any:
@@ -127,7 +127,7 @@ def _are_words(kinds: tuple[str, ...]) -> bool:
 
 @cache
 def _words_of(kinds: tuple[str, ...]) -> tuple[str, ...] | None:
-    """Flatten tuple types into their members; None unless each member takes exactly one word."""
+    """Flatten tuples into their member types. Returns None unless each takes exactly one word."""
     listed = ",".join(kinds)
     words = tuple(listed.replace("(", "").replace(")", "").split(","))
     return words if _are_words(words) else None
@@ -155,7 +155,7 @@ def _signature(entry: AbiEntry) -> str:
 
 
 def selector_of(entry: AbiEntry) -> bytes:
-    """The four bytes that identify a function or an error."""
+    """Compute the four bytes that identify a function or an error."""
     return keccak256(_signature(entry).encode())[:4]
 
 
@@ -254,7 +254,7 @@ class Function:
             raise UndecodableAnswer(self.signature, calldata) from error
 
     def decode(self, answer: bytes) -> tuple[Any, ...]:
-        """The returned values. Raises UndecodableAnswer if they do not match the declared types."""
+        """Decode a call's result. Raises UndecodableAnswer if it does not match the ABI."""
         kinds = _words_of(self.outputs)
         try:
             if kinds is not None and len(answer) == _WORD * len(kinds):
@@ -278,7 +278,7 @@ class Function:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A contract event: its first topic, and its indexed and plain fields."""
+    """A contract event's definition: its first topic, and its indexed and non-indexed fields."""
 
     name: str
     topic: bytes
@@ -344,7 +344,7 @@ def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
 
 @cache
 def contract_abi(name: str) -> ContractAbi:
-    """The ABI of the contract `name`. Overloaded functions can be found only by signature."""
+    """Return a contract's ABI. Its overloaded functions can be found only by signature."""
     entries = raw_abis().get(name) or contract_releases.newest().contracts[name].abi
     functions: dict[str, Function] = {}
     seen: set[str] = set()

@@ -46,7 +46,7 @@ from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address, Epoch
 Argument = str | int
 
 DIRECTORY: Final = Path("deployments")
-"""The default folder of the records, in the working folder."""
+"""The default folder for deployment records, relative to the working folder."""
 
 SHARE: Final = "ClusterShare"
 OFFERING: Final = "Offering"
@@ -63,7 +63,7 @@ MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
 
 @dataclass(frozen=True, slots=True)
 class ContractRecord:
-    """One deployed contract, mined in `block`. Hashes are 0x and 64 hex digits."""
+    """A contract that was deployed in `block`. Each hash is `0x` followed by 64 hex digits."""
 
     address: Address
     block: int
@@ -149,13 +149,13 @@ class Deployment:
         return self.record_of(contract).address
 
     def stablecoin_address(self) -> Address:
-        """The stablecoin's address. Raises DeploymentMissing if it is not set yet."""
+        """Return the stablecoin's address. Raises DeploymentMissing if it is not set yet."""
         if self.stablecoin is None:
             raise DeploymentMissing(self.chain_id, "the stablecoin")
         return self.stablecoin
 
     def share_of(self, cluster_id: int) -> Address:
-        """The address of a cluster's ClusterShare; DeploymentMissing if it is not deployed."""
+        """Return the address of a cluster's ClusterShare. Raises DeploymentMissing."""
         record = self.shares.get(cluster_id)
         if record is None:
             raise DeploymentMissing(self.chain_id, f"ClusterShare of cluster {cluster_id}")
@@ -175,7 +175,7 @@ def share_key(cluster_id: int) -> str:
 
 
 def name_in(key: str) -> str:
-    """Return the contract's name in a key such as `ClusterShare:3`."""
+    """Extract the contract's name from a key such as `ClusterShare:3`."""
     return key.partition(":")[0]
 
 

@@ -1,4 +1,4 @@
-"""Signs and sends the plans of commands and the console. Services use `service.transactions`."""
+"""Signs and sends plans for commands and the console. Services use `service.transactions`."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from rackstream.keys import refuse_well_known
 from rackstream.types import Address, Signature
 
 MINING_SECONDS: Final = 600
-"""The longest time that a command waits for a transaction."""
+"""The maximum number of seconds that a command waits for a transaction to be mined."""
 
 RESEND_SECONDS: Final = 30
 """The interval at which a command checks whether the node has dropped its transaction. A dropped
@@ -227,7 +227,7 @@ class Sent:
         return [log for _, receipt in self.mined for log in receipt.logs]
 
     def events(self, contract: Contract, *names: str) -> list[DecodedEvent]:
-        """A contract's events in these transactions; with `names`, only those."""
+        """Decode a contract's events in these transactions, filtered by `names` if given."""
         found = contract.decode_logs(self.logs)
         return [event for event in found if not names or event.name in names]
 

@@ -61,7 +61,7 @@ class Receipt:
 
     @property
     def cost(self) -> int:
-        """All that the sender paid for the transaction, in wei."""
+        """The total fee that the sender paid for the transaction, in wei."""
         return self.gas_used * self.gas_price + self.l1_fee
 
 
@@ -74,7 +74,7 @@ class Fees:
 
 
 class ClusterStatus(IntEnum):
-    """A cluster's stage of life. Mirrors IClusterRegistry.ClusterStatus."""
+    """The stage of a cluster's life cycle. Mirrors IClusterRegistry.ClusterStatus."""
 
     NONE = 0
     PROPOSED = 1
@@ -289,7 +289,7 @@ def text_of(word: bytes) -> str:
 
 
 def word_of(text: str) -> bytes:
-    """Encode a text as the registry's word. Raises ValueError above 31 bytes of UTF-8."""
+    """Pad a text to 32 bytes for the registry. Raises ValueError if its UTF-8 exceeds 31 bytes."""
     encoded = text.encode()
     if len(encoded) > 31:
         raise ValueError(f"{text!r} takes {len(encoded)} bytes, at most 31 fit")

@@ -43,7 +43,7 @@ def find_signer(alias: str) -> Signer:
 
 
 def ape_connection(deployments: Path | str | None, account: str | AccountAPI | None) -> Connection:
-    """A connection with ape's current network and accounts. Profiles are ignored."""
+    """Build a connection from ape's current network and accounts. Profiles are ignored."""
     url, deployments = node_url(), deployments or os.environ.get("RACKSTREAM_DEPLOYMENTS_DIR")
     return Connection(
         [url],

@@ -51,7 +51,7 @@ _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
 
 
 def _verb(example: str) -> Callable[[Function], Function]:
-    """Declare a method as a verb. Its docstring defaults to that of `PlatformClient`'s method."""
+    """Expose a method in the console. It inherits a missing docstring from `PlatformClient`."""
 
     def declare(method: Function) -> Function:
         _EXAMPLES[method.__name__] = example
@@ -206,14 +206,14 @@ class InvestorConsole:
 
     @_verb("quality(1)")
     def quality(self, cluster_id: ClusterName, hours: int = cluster_revenue.HOURS_SHOWN) -> object:
-        """Hourly GPU time that was busy but not billed, and income from related parties."""
+        """Show each hour's unbilled busy GPU time, and its income from related parties."""
         return self._runner().read(cluster_revenue.quality, cluster_id=cluster_id, hours=hours)
 
     @_verb("inference(1)")
     def inference(
         self, cluster_id: ClusterName, collections: int = cluster_revenue.COLLECTIONS_SHOWN
     ) -> object:
-        """A cluster's last payments for inference."""
+        """Show the latest payments that a cluster received for inference."""
         verb = cluster_revenue.inference
         return self._runner().read(verb, cluster_id=cluster_id, limit=collections)
 
@@ -278,7 +278,7 @@ class InvestorConsole:
         amount: Amount | None = None,
         who: object = None,
     ) -> Order:
-        """As transfer agent, freeze `amount` shares of a holder. Default: all shares and income."""
+        """As transfer agent, freeze a holder's `amount` shares (default: all, and the income)."""
         return self._order(
             who,
             shares.create_freeze,
@@ -310,7 +310,7 @@ class InvestorConsole:
 
     @_verb("orders()")
     def orders(self) -> object:
-        """All proposed forced transfers and recoveries, with their state."""
+        """List all proposed forced transfers and recoveries, with their state."""
         return self._runner().read(orders.list_orders).rows("orders")
 
     @_verb("confirm(1)")
@@ -372,7 +372,7 @@ class InvestorConsole:
 
     @_verb("share_loans(1)")
     def share_loans(self, cluster_id: ClusterName, who: object = None) -> object:
-        """Offers and open loans against a cluster's shares. With `who`, that borrower's loan."""
+        """List offers and open loans against a cluster's shares, or show the loan of `who`."""
         if who is None:
             return self._reading().share_loans(cluster_id)
         borrower = address_of(who)
@@ -382,7 +382,7 @@ class InvestorConsole:
 
     @_verb("help()")
     def help(self, thing: object = None) -> None:
-        """List all verbs. `help(object)` is Python's help."""
+        """List all verbs. `help(object)` shows Python's own help for the object."""
         if thing is not None and getattr(thing, "__name__", None) not in _EXAMPLES:
             builtins.help(thing)
             return
@@ -455,7 +455,7 @@ def load_ipython_extension(shell: Any) -> None:
 
 
 def _send(order: Order, *, asks: bool) -> None:
-    """Send an order whose terms were already printed. If `asks`, get confirmation first."""
+    """Send an order whose terms were already printed. If `asks` is true, ask the user first."""
     while order.transactions:
         if asks:
             ask_to_sign()

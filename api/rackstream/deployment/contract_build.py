@@ -61,7 +61,7 @@ def is_released(root: Path = Path()) -> bool:
 
 
 def sources_digest(root: Path = Path()) -> str:
-    """Digest of the newest release file, the sources, the compiler and its settings."""
+    """Hash the newest release file, the sources, the compiler and the compiler's settings."""
     packages = json.loads((root / "package-lock.json").read_text())["packages"]
     inputs = [
         contract_releases.path_of(contract_releases.newest_name()).read_text(),
@@ -113,7 +113,7 @@ def _stale(root: Path, digests: Mapping[str, str], ape_cache: Path, mark: Path) 
 
 
 def _contracts_digest(ape_cache: Path) -> str | None:
-    """A digest of the cached contracts' source names and bytecodes; None if unreadable."""
+    """Hash the cached contracts' source names and bytecodes. Returns None if unreadable."""
     try:
         contract_types = json.loads(ape_cache.read_text())["contractTypes"]
     except (FileNotFoundError, ValueError, KeyError):
@@ -134,7 +134,7 @@ def _locked(build: Path) -> Iterator[None]:
 
 
 def dependents(imports: Mapping[str, frozenset[str]], changed: Iterable[str]) -> frozenset[str]:
-    """The changed sources and all sources that import them, directly or indirectly."""
+    """Return the changed sources and all sources that import them, directly or indirectly."""
     stale = set(changed)
     while True:
         more = {name for name, wanted in imports.items() if name not in stale and wanted & stale}

@@ -49,10 +49,10 @@ _log = structlog.get_logger(__name__)
 RECEIPT_HEADER: Final = "Receipt-Id"
 
 REPEATED_HEADER: Final = "Idempotent-Replayed"
-"""Marks the replay of an answer that was already sent and charged."""
+"""The header that marks the replay of an answer that was already sent and charged."""
 
 REGION_HEADER: Final = "Rackstream-Region"
-"""The regions in which a request may be served, separated by commas."""
+"""The header that lists the regions in which a request may be served, separated by commas."""
 
 IGNORED_TOOLS_HEADER: Final = "Rackstream-Ignored-Tools"
 """Lists the types of the request's tools that were not passed to the model, comma-separated."""

@@ -1,4 +1,4 @@
-"""The parts of `rackstream apply` that only the founder of a platform does."""
+"""Implements the steps of `rackstream apply` that run only for the founder of a platform."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from rackstream.types import Address
 _YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
 _TRIAL_USD6: Final = 100 * UNIT
 _NO_COUNTRY: Final = 999
-"""ISO 3166-1 leaves 900 to 999 for private use."""
+"""A placeholder country code. ISO 3166-1 reserves the codes 900 to 999 for private use."""
 
 
 def require_test_network(chain_id: int) -> None:

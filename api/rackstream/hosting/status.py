@@ -55,7 +55,7 @@ _REMEDIES: Final = {
     "role": "`rackstream apply`",
     "faucet": "`rackstream apply`",
 }
-"""The advice for each failed readiness check. The default is the service's `check` command."""
+"""The advice for each failed readiness check. The default is to run the service's `check`."""
 
 
 def platform_of(config: Config) -> Platform:

@@ -49,7 +49,7 @@ RANGE_EVENTS: Final = 4_000
 _PARALLEL: Final = 8
 
 NOT_INDEXED: Final = frozenset({"TestUsd"})
-"""The stablecoin is not indexed, because its events concern all of its holders."""
+"""The contracts that are not indexed. The stablecoin's events would cover all of its holders."""
 
 
 class ChainIndexer:
@@ -75,12 +75,12 @@ class ChainIndexer:
 
     @property
     def behind_blocks(self) -> int:
-        """Final blocks that were not read yet."""
+        """The number of final blocks that have not been read yet."""
         return max(0, self._target - self.position_number)
 
     @property
     def position_number(self) -> int:
-        """The last block that was read; 0 before the first."""
+        """The number of the last block that was read, or 0 if none was read."""
         return 0 if self.position is None else self.position.number
 
     async def find_target(self) -> int:
@@ -112,7 +112,7 @@ class ChainIndexer:
     # -- reorganisations --------------------------------------------------------------------------
 
     async def _still_valid(self, newest: int) -> IndexedBlock | None:
-        """Delete the blocks that the chain no longer has, and return the new position."""
+        """Delete the indexed blocks that are no longer on the chain. Returns the last one left."""
         position = await self._store.position()
         # A node that is behind, or a chain that was reset, can only confirm blocks that it has.
         known = await self._store.block_until(newest)

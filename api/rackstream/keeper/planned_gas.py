@@ -1,4 +1,4 @@
-"""Estimates a keeper's daily transactions. The gas forecast uses this until real data exists."""
+"""Estimates a keeper's daily transactions, for the gas forecast to use until real data exists."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from rackstream.service.transactions.balance import PlannedDay, planned
 _MAX_DISTRIBUTIONS: Final = 24
 
 _DISTRIBUTE_GAS: Final = 132_400
-"""The gas of `distribute`, from tests/gas/ledger.json."""
+"""The gas that one call of `distribute` uses, according to `tests/gas/ledger.json`."""
 
 _DISTRIBUTE_BYTES: Final = 150
 
 
 async def planned_day(registry: ClusterRegistry, interval_seconds: int) -> PlannedDay:
-    """Estimate a day's distributions. Each cluster has one per interval, but at most 24."""
+    """Estimate a day's distributions: one per cluster and interval, and at most 24 per cluster."""
     each = max(1, min(_MAX_DISTRIBUTIONS, SECONDS_A_DAY // max(interval_seconds, 1)))
     number = each * max(await registry.cluster_count(), 1)
     return PlannedDay(

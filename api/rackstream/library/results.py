@@ -57,7 +57,7 @@ class Printout:
 
 
 def with_integers(value: Any, key: str = "") -> Any:
-    """Convert amounts to integers. The JSON has strings, as JavaScript would round big numbers."""
+    """Convert amounts to integers. The JSON has strings because JavaScript rounds big numbers."""
     if isinstance(value, dict):
         return {name: with_integers(item, name) for name, item in value.items()}
     if isinstance(value, list):
@@ -127,7 +127,7 @@ class ClusterDetails(Result, Cluster, ClusterAnswer):
 
 
 class Hour(Model):
-    """The oracle's final figures for one hour. billable ≤ busy ≤ available ≤ contracted."""
+    """The oracle's final figures for one hour, where billable ≤ busy ≤ available ≤ contracted."""
 
     epoch: int
     contracted_gpu_seconds: int
@@ -142,7 +142,7 @@ class Hour(Model):
 
 
 class Uptime(Result):
-    """A cluster's totals since it went live, and its last hours, newest first."""
+    """A cluster's totals since it went live, and its latest hourly figures, newest first."""
 
     meters: Meters
     hours: list[Hour]
@@ -211,8 +211,8 @@ class Offering(Result, OfferingAnswer):
 
 
 class Loans(Result, LoansAnswer):
-    """A cluster's loans, their coverage and their instalments."""
+    """A cluster's loans, with their debt service coverage and their instalments."""
 
 
 class Auction(Result, AuctionAnswer):
-    """A cluster's auction, and who gets the price."""
+    """A cluster's auction, and how the proceeds are divided."""

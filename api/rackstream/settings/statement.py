@@ -1,4 +1,4 @@
-"""Settings of `rackstream statement`."""
+"""Defines the settings of `rackstream statement`."""
 
 from __future__ import annotations
 

@@ -293,7 +293,7 @@ class _History:
         self._assigned: dict[tuple[Address, Address], tuple[Address, int]] = {}
 
     def advance(self, to: int) -> None:
-        """Record the total earned at each midnight up to the Unix second `to`."""
+        """Record the cumulative income at each midnight up to the Unix time `to`."""
         noted = len(self._totals[Source.SHARES])
         for midnight in self._midnights[noted:]:
             if midnight > to:
@@ -352,7 +352,7 @@ class _History:
         self._incomes[Source.ASSIGNED].change(index, (units - before) * (payee in self._family))
 
     def earned(self, source: Source) -> int:
-        """All income so far, in 2⁻⁷² × 10⁻⁶ dollars."""
+        """Return the income from `source` so far, in units of 2⁻⁷² × 10⁻⁶ dollars."""
         return self._incomes[source].until(self._index.at(self._now))
 
     def days(self) -> list[EarnedDay]:
@@ -416,7 +416,7 @@ def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
 
 
 def _kind_of(event: DecodedEvent, family: set[Address]) -> PaymentKind | None:
-    """The kind of payment that the event makes to the holder's wallets, if any."""
+    """Return the kind of payment that the event makes to the holder's wallets, or None."""
     if event.name == "IncomeClaimed" and event.fields["owner"] in family:
         return PaymentKind.INCOME
     if event.name == "AssignedIncomeClaimed" and event.fields["payee"] in family:

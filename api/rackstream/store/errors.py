@@ -1,4 +1,4 @@
-"""Errors of a database that a service cannot use."""
+"""Defines the errors that are raised when a service cannot use its database."""
 
 from __future__ import annotations
 

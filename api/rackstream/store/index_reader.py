@@ -165,7 +165,7 @@ class IndexSnapshot:
         self._families: dict[Address, tuple[list[int], list[bytes]]] = {}
 
     async def position(self) -> Position | None:
-        """Return the last indexed block and whether all contracts have reached it, or None."""
+        """Return the last indexed block, if any, and whether all contracts are indexed up to it."""
         return _position_in(await self._rows(_POSITION))
 
     async def blocks_before(self, seconds: Sequence[int]) -> list[int]:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 MIN_MAJOR: Final = 14
-"""The oldest release that the services support."""
+"""The oldest major version of PostgreSQL that the services support."""
 
 # Debian and Ubuntu; Fedora and Red Hat; Homebrew on ARM and Intel. None of them is on PATH.
 _FOLDERS: Final = (

@@ -32,7 +32,7 @@ _Meaning = TypeVar("_Meaning")
 
 
 def is_total(cell: str) -> bool:
-    """Whether a cell is the label of a row that adds up others."""
+    """Whether a cell is the label of a row of totals."""
     return cell.strip(" :").casefold() in _TOTALS
 
 

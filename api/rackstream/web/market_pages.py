@@ -1,4 +1,4 @@
-"""The market's pages. Each combines share trades, leases and loans against shares."""
+"""Defines the market's pages. Each combines share trades, leases and loans against shares."""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ class Readings:
 
 class Meter(Protocol):
     poll_ms: int
-    """Milliseconds between two new readings."""
+    """The interval between two new readings, in milliseconds."""
 
     async def read(self) -> Readings:
         """Read all GPUs. Raises SourceUnavailable if none can be read at the moment."""
@@ -61,7 +61,7 @@ class Meter(Protocol):
         """Close the GPUs, so that they can be reset. The next reading opens them again."""
 
     async def close(self) -> None:
-        """Close the meter for good."""
+        """Close the meter permanently."""
 
 
 class _GpuState:

@@ -30,7 +30,7 @@ _MINING_SECONDS: Final = 0.5
 mines a block, it can answer with the old block's state and the new block's time."""
 
 _GROUP: Final = 500
-"""Holders are checked in groups of this size. Findings are yielded after each group."""
+"""The number of holders that are checked together. Findings are yielded after each group."""
 
 
 @dataclass(slots=True)

@@ -1,4 +1,4 @@
-"""The old spellings of `rackstream lease`."""
+"""Defines the legacy commands that `rackstream lease` replaces."""
 
 from __future__ import annotations
 

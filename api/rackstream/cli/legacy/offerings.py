@@ -1,4 +1,4 @@
-"""The old spellings of `rackstream offering`."""
+"""Defines the legacy commands that `rackstream offering` replaces."""
 
 from __future__ import annotations
 

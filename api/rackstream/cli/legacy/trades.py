@@ -1,4 +1,4 @@
-"""The old spelling of `rackstream trade`."""
+"""Defines the legacy command that `rackstream trade` replaces."""
 
 from __future__ import annotations
 

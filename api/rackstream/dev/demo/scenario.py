@@ -59,7 +59,7 @@ CONFIRMATIONS = 32
 """The number of blocks after which the gateway treats a collection as final. The demo mines fewer
 blocks than this between two checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
-"""The empty blocks mined after each report, so that the gateway's collections become final."""
+"""The number of empty blocks mined after each report, to make the gateway's collections final."""
 _REQUESTS_A_CHECKPOINT = 100
 """The number of requests between two checkpoints. It bounds the blocks mined in between: ten of
 these requests use x402, with up to two transactions each."""

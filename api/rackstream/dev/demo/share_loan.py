@@ -86,7 +86,7 @@ class DemoShareLoan:
         await self._note(f"{BORROWER.name} borrows {dollars(amount)} on {PLEDGED_SHARES:,} shares")
 
     async def collect(self) -> None:
-        """Repay from the loan wallet's income, and release the shares if nothing is owed."""
+        """Repay the loan from its wallet's income, and release the shares if nothing is owed."""
         chain, keeper = self._chain, dev_accounts.keeper()
         if self.wallet is None or self._is_released:
             return

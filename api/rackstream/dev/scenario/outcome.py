@@ -1,4 +1,4 @@
-"""The results of a scenario, month by month. Amounts are in 10⁻⁶ dollars."""
+"""Defines the results of a scenario, month by month. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 

@@ -244,7 +244,7 @@ class LifePlan:
 
     @property
     def bid_usd6(self) -> int:
-        """The buyer's bid for all GPUs. No bid is below a dollar."""
+        """The buyer's bid for all GPUs, which is at least one dollar."""
         return max(self.gpus * self.resale_usd6, USD)
 
     @property
@@ -278,7 +278,7 @@ class LifePlan:
         return self.utilisation_bps if self.rent_usd6(month) else 0
 
     def energy_wh(self, month: int) -> int:
-        """The energy that all GPUs use in one hour of a month."""
+        """Return the energy that all GPUs together use per hour during `month`."""
         if self.is_down(month):
             return 0
         working = (self.watts - self.idle_watts) * self.busy_bps(month)
@@ -306,7 +306,7 @@ class LifePlan:
 
 
 def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -> None:
-    """Raise NumberRefused unless `value` is within the limits. `unit` only scales the message."""
+    """Raise NumberRefused if `value` is out of range. The message divides numbers by `unit`."""
     if not minimum <= value <= maximum:
         raise NumberRefused(field, *(_typed(amount, unit) for amount in (value, minimum, maximum)))
 

@@ -16,7 +16,7 @@ STREAM_SECONDS: Final = 86_400
 BOUNDARY_SECONDS: Final = 14_400
 
 INDEX_BITS: Final = 72
-"""Income is counted in 2⁻⁷² × 10⁻⁶ dollars."""
+"""The number of fractional bits in income, which is counted in units of 2⁻⁷² × 10⁻⁶ dollars."""
 
 _RATE_BITS: Final = 52
 
@@ -36,7 +36,7 @@ class IncomeIndex:
     rates_by_end: dict[int, int] = field(default_factory=dict)
 
     def at(self, now: int) -> int:
-        """The income of one share unit until `now`, rounded down."""
+        """Return the income that one share unit has earned up to `now`, rounded down."""
         if not self.supply:
             return self.index
         streamed, _ = self._streamed(now - self.behind)
@@ -98,7 +98,7 @@ class EarnedIncome:
     index: int = 0
 
     def until(self, index: int) -> int:
-        """The total income earned by the time the income index reached `index`."""
+        """Return the total income earned by the time the income index reached `index`."""
         return self.earned + self.units * (index - self.index)
 
     def change(self, index: int, units: int) -> None:

@@ -133,7 +133,7 @@ def _hour(
     payments: Sequence[Payment],
     related: Mapping[Address | None, Sequence[Relation]],
 ) -> AuditedHour:
-    """Audit one hour. `related` maps each account to its relations."""
+    """Audit one hour. `related` maps accounts to the periods in which they are related parties."""
 
     def total(of: Iterable[Payment]) -> int:
         return sum(payment.amount_usd6 for payment in of)

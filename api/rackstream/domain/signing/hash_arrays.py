@@ -14,7 +14,7 @@ MIN_VECTORISED: Final = 256
 """Smaller arrays are hashed one message at a time, to avoid loading the JIT compiler."""
 
 _RATE: Final = 17
-"""The number of words that one permutation absorbs."""
+"""The number of 64-bit words that Keccak-256 absorbs per permutation."""
 
 # The states of this many messages fit into the CPU's L2 cache.
 _AT_ONCE: Final = 1_000
@@ -27,7 +27,7 @@ def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
 
 
 def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """Hash each column, a message of little-endian 64-bit words. Returns a column per hash."""
+    """Hash each column as one message of little-endian 64-bit words. Returns hashes as columns."""
     size, count = words.shape
     if count < MIN_VECTORISED or not _may_compile():
         messages = np.ascontiguousarray(words.T).view(f"V{8 * size}").ravel().tolist()

@@ -1,4 +1,7 @@
-"""Epochs: hours of Unix time, the unit of all metrics (`contracts/libraries/Epochs.sol`)."""
+"""Converts between Unix time and epochs, the hours that all metrics are measured in.
+
+Mirrors `contracts/libraries/Epochs.sol`.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ EPOCH_MS = EPOCH_SECONDS * 1_000
 
 
 def epoch_at(timestamp: int) -> Epoch:
-    """The epoch that contains the Unix second `timestamp`."""
+    """Return the epoch that contains the Unix time `timestamp`, which is in seconds."""
     return Epoch(timestamp // EPOCH_SECONDS)
 
 
@@ -17,15 +20,15 @@ def epoch_at_ms(at_ms: int) -> Epoch:
 
 
 def epoch_start(epoch: Epoch) -> int:
-    """The first Unix second of `epoch`."""
+    """Return the Unix time at which `epoch` starts, in seconds."""
     return epoch * EPOCH_SECONDS
 
 
 def epoch_end(epoch: Epoch) -> int:
-    """The first Unix second after `epoch`."""
+    """Return the Unix time at which `epoch` ends (exclusive), in seconds."""
     return (epoch + 1) * EPOCH_SECONDS
 
 
 def epoch_window_ms(epoch: Epoch) -> tuple[int, int]:
-    """`epoch` as [start, end) in Unix milliseconds."""
+    """Return the start and the exclusive end of `epoch`, in Unix milliseconds."""
     return epoch * EPOCH_MS, (epoch + 1) * EPOCH_MS

@@ -1,4 +1,4 @@
-"""REST routes of clusters."""
+"""Defines the REST routes for clusters."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ class SpecTasks(TaskFinder):
         self.warn("backlog of specifications", warnings)
 
     async def _backlog(self, cluster_id: int, block: Block) -> list[int]:
-        """List the first epochs of the specifications that the Waterfall has yet to book."""
+        """List the start epoch of each specification whose costs the Waterfall has yet to book."""
         try:
             # No view returns the checkpoint, so read it from this call's revert data.
             await self.platform.waterfall.read_all("advanceCosts", cluster_id, 0)

@@ -1,1 +1,1 @@
-"""Customers rent GPUs by the hour."""
+"""Lets customers rent GPUs by the hour."""

@@ -1,4 +1,4 @@
-"""User-facing sentences about leases, including those for the Leases contract's errors."""
+"""Builds user-facing sentences about leases, including those for the Leases contract's errors."""
 
 from __future__ import annotations
 

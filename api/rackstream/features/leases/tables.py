@@ -1,4 +1,4 @@
-"""Tables of the price index and its inputs."""
+"""Builds tables of the GPU price index and of the leases from which it is computed."""
 
 from __future__ import annotations
 

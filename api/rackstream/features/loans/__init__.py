@@ -1,1 +1,1 @@
-"""Loans that pay for a cluster's hardware, and changes that need several parties' consent."""
+"""Handles loans for a cluster's hardware, and changes that need several parties' consent."""

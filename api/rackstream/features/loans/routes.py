@@ -53,7 +53,7 @@ routes: Final = Routes(
 
 @routes.page("/cluster/{cluster_id}/loans")
 async def loans_page(request: Request, cluster_id: str) -> Response:
-    """Show a cluster's loans, and the calls that wait for consent."""
+    """Show a cluster's loans, and the proposed contract calls that are waiting for consent."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, now = parse_id(cluster_id), reading.block.time
@@ -75,7 +75,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
 
 
 async def _refinanceable(platform: Platform, found: LoansReading, now: int) -> list[int]:
-    """The ranks of the loans that a spare facility can refinance now."""
+    """List the seniority ranks of the loans that a spare facility can refinance now."""
     vehicle = Vehicle(platform.client, found.vehicle)
     return [
         rank
@@ -91,7 +91,7 @@ async def _refinanceable(platform: Platform, found: LoansReading, now: int) -> l
 async def get_refinance(
     request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str = ""
 ) -> Response:
-    """The transaction that proposes to refinance a loan with one repaid in equal instalments."""
+    """Build the transaction that proposes refinancing. The new loan has equal instalments."""
     platform, cluster_id = site_of(request).platform, parse_clusters(clusters)[0]
     with typed():
         number, rate_bps = parse_whole(rank, "The loan"), parse_rate(rate)
@@ -114,7 +114,7 @@ async def get_refinance(
 
 @routes.wallet("/consent")
 async def get_consent(request: Request, clusters: str, call: str, answer: str) -> Response:
-    """The transaction that agrees or objects to a pending call, or executes it."""
+    """Build the transaction that agrees to a pending call, objects to it, or executes it."""
     cluster_id = parse_clusters(clusters)[0]
     if answer == "execute":
         return await simulated_step(request, consents.execute, cluster_id, call)
@@ -127,7 +127,7 @@ async def get_consent(request: Request, clusters: str, call: str, answer: str) -
 
 @routes.wallet("/lend")
 async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1") -> Response:
-    """The transaction that lends to a cluster, or the approval that it needs first."""
+    """Build the transaction that lends to a cluster, or the token approval that must precede it."""
     with typed():
         usd6, number = parse_dollars(dollars, "The amount"), parse_whole(rank, "The loan")
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)

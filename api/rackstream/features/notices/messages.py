@@ -1,4 +1,4 @@
-"""Turns readings of a cluster into notices. No I/O."""
+"""Turns readings of a cluster into notices, without doing any I/O."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "reserve_share_bps": ("the reserve’s part of the income", lambda bps: percent(bps, BPS)),
     "reserve_target_usd6": ("the reserve’s target", price),
 }
-"""Label and formatter of each specification field whose increase lowers the holders' income."""
+"""The label and formatter of each specification field whose increase lowers holders' income."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
 """Maps a kind of notice to the kind that hides it when both are present."""
@@ -280,7 +280,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
 
 
 def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
-    """Yield a notice that a bidder leads the running auction, or has been outbid."""
+    """Yield a notice that a bidder is leading the current auction, or has been outbid."""
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
     if sale.lot is None or rank is None:
         return

@@ -1,4 +1,4 @@
-"""`rackstream offering`."""
+"""Defines the command `rackstream offering`."""
 
 from __future__ import annotations
 

@@ -450,7 +450,7 @@ def _facility_creation(
 async def _recent_creations(
     platform: Platform, name: str, creation: Step, deployer: Address
 ) -> AsyncIterator[Contract]:
-    """Yield the contracts that `deployer` recently deployed with `creation`, newest first."""
+    """Yield the contracts that `deployer` recently deployed using `creation`, newest first."""
     nonces = range(await platform.client.nonce_of(deployer))[: -_SEARCHED_TRANSACTIONS - 1 : -1]
     addresses = [created_address(deployer, nonce) for nonce in nonces]
     codes = await map_concurrently(platform.client.code_at, addresses, _PARALLEL_CALLS)
@@ -464,7 +464,7 @@ async def _recent_creations(
 async def find_created(
     platform: Platform, name: str, creation: Step, deployer: Address
 ) -> Address | None:
-    """Find the contract that an interrupted run of `deployer` deployed with `creation`."""
+    """Find the contract that `deployer` deployed using `creation` in an interrupted run."""
     found = await anext(_recent_creations(platform, name, creation, deployer), None)
     return None if found is None else found.address
 

@@ -24,7 +24,7 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
 from rackstream.types import Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
-"""The maximum number of investors in one allotment. Each takes about 70,000 gas."""
+"""The maximum number of investors in one allotment. Each investor costs about 70,000 gas."""
 
 _PARALLEL_CALLS: Final = 16
 

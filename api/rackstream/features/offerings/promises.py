@@ -208,7 +208,8 @@ class Figures:
     has_safeguards: bool = True
 
     def of(self, number: int) -> str:
-        """Return a sentence with this cluster's figures for promise `number`; empty if none."""
+        """Return a sentence with this cluster's figures for promise `number`, or an empty
+        string."""
         high, low = (first_floor_up(book, self.hardware_usd6) for book in (self.hardware_usd6, 0))
         caps = (
             f"The caps are {price(self.max_tariff)} a kWh and {price(self.max_contracted_rate)} a"

@@ -1,4 +1,4 @@
-"""Pages, wallet routes and REST routes of offerings."""
+"""Defines the pages, wallet routes and REST routes for offerings."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ async def offerings_page(request: Request, before: str = "") -> Response:
 
 @routes.wallet("/subscribe")
 async def get_subscribe(request: Request, clusters: str, shares: str = "") -> Response:
-    """The transaction that subscribes for shares, or the token approval that must come first."""
+    """Build the transaction that subscribes for shares, or the token approval that precedes it."""
     count = bare_number(shares, "share")
     if not (count.isascii() and count.isdecimal() and len(count) <= _MAX_DIGITS and int(count)):
         raise TransactionRefused("Enter a whole number of shares, such as 100.", value=shares)

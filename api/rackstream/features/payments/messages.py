@@ -1,4 +1,4 @@
-"""User-facing sentences about balances, models, quotes, stuck payments and contract errors."""
+"""Builds user-facing text about balances, models, quotes, stuck payments and contract errors."""
 
 from __future__ import annotations
 

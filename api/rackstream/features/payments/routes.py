@@ -1,4 +1,4 @@
-"""Pages and wallet routes for inference: the chat, balances, API keys and receipts."""
+"""Defines the pages and wallet routes for inference: the chat, balances, API keys and receipts."""
 
 from __future__ import annotations
 
@@ -143,7 +143,7 @@ async def get_open_chat(request: Request, key: str) -> Response:
 
 @routes.wallet("/revoke-key")
 async def get_revoke_key(request: Request, session: str = "") -> Response:
-    """The transaction that revokes a key. `session` is KEY@GATEWAY."""
+    """Build the transaction that revokes a key. `session` has the form `KEY@GATEWAY`."""
     key, _, gateway = session.partition("@")
     return await simulated_step(
         request, plans.revoke, parse_address(key, "key"), parse_address(gateway, "gateway")
@@ -175,7 +175,7 @@ async def receipt_form(request: Request) -> Response:
 
 @routes.page("/receipt/{receipt_id:path}")
 async def receipt_page(request: Request, receipt_id: str) -> Response:
-    """Show where a request's payment went. The query's `for` is the visitor's address."""
+    """Show where a request's payment went. The query parameter `for` is the visitor's address."""
     site = site_of(request)
     try:
         if (gateway := site.find(GatewayReader)) is None:

@@ -1,4 +1,4 @@
-"""Routes for an account's positions, claims and notices, and for purchases across clusters."""
+"""Defines routes for an account's positions, claims and notices, and for multi-cluster buying."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`rackstream power`: electricity at a supplier's hourly prices, and curtailments."""
+"""Defines `rackstream power`, which handles electricity at hourly prices, and curtailments."""
 
 from __future__ import annotations
 

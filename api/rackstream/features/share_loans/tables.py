@@ -1,4 +1,4 @@
-"""Offers of loans and loans as tables."""
+"""Builds tables of loan offers, loans against shares, and their collateral."""
 
 from __future__ import annotations
 

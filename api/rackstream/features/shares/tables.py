@@ -1,4 +1,4 @@
-"""Tables for the terminal and the console."""
+"""Builds the table of an owner's pledges for the terminal and the console."""
 
 from __future__ import annotations
 

@@ -72,7 +72,7 @@ class StreamedAnswer:
         """The bytes for the client. Each piece is recorded before it is yielded."""
 
     def follows(self, sent: bytes) -> None:
-        """Include `sent` in the receipt's hash of the answer. These bytes preceded the stream."""
+        """Add the bytes that were sent before the stream to the receipt's hash of the answer."""
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:
@@ -135,7 +135,7 @@ class StreamedAnswer:
         return error or UpstreamUnavailable("the model's server ended the answer early")
 
     async def _read(self) -> bool:
-        """Read the events until the stream ends. Returns whether that was with `[DONE]`."""
+        """Read events until the stream ends. Returns whether it ended with `[DONE]`."""
         try:
             async for data in self._answer.events():
                 if data == b"[DONE]":

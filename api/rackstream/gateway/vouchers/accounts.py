@@ -111,7 +111,7 @@ class Accounts:
             raise ChainUnavailable(self.client.node.url, "payers' balances may be out of date")
 
     async def depth(self) -> int:
-        """The number of confirmations after which a lock on a payer's funds is trusted."""
+        """Return the number of confirmations after which a lock on a payer's funds is trusted."""
         return await depth_of(self.client, self.confirmations)
 
     async def _open(self, payer: Address, key: Address) -> Channel:

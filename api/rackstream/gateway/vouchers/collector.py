@@ -48,7 +48,7 @@ from rackstream.types import Address, ClusterId, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_CHANNELS: Final = 200
-"""The most channels in a batch. Collecting this many costs about five million gas."""
+"""The maximum number of channels in a batch. Collecting a full batch costs about 5 million gas."""
 
 MAX_WORKS: Final = 256
 
@@ -83,7 +83,7 @@ class Bill:
         return sum(amount for _, amount in self.parts)
 
     def packed(self, places: Mapping[Work, int]) -> bytes:
-        """Encode the bill for `collect`. `places` indexes the batch's (cluster, model) pairs."""
+        """Encode the bill for `collect`. `places` maps each (cluster, model) pair to its index."""
         parts = [(places[work], amount) for work, amount in self.parts]
         if len(parts) == 1 and self.voucher.cumulative_usd6 == self.collected_usd6 + self.due_usd6:
             # If the voucher's whole amount is due, use the shorter and cheaper encoding.
@@ -184,7 +184,7 @@ class Collector:
         return owed * 2 > self.credit_usd6 and owed >= least
 
     def _delayed(self) -> set[tuple[Address, Address]]:
-        """The channels that could not pay and are not yet due for another try."""
+        """Return the channels that could not pay and are not yet due for a retry."""
         now = asyncio.get_running_loop().time()
         return {place for place, at in self._retry_at.items() if at > now}
 
@@ -293,7 +293,7 @@ class Collector:
         return {place: its for place, its in owing.items() if _due_usd6(its) >= least}
 
     def _least_usd6(self, vouchers: int, is_urgent: bool) -> int:
-        """The smallest amount that is worth collecting with this many vouchers."""
+        """Return the smallest total that is worth collecting with this many vouchers."""
         if is_urgent:
             return self.minimum_amounts.late_collection_usd6(vouchers)
         return self.minimum_amounts.collection_usd6(vouchers)
@@ -488,7 +488,7 @@ def _event_id(payer: Address, key: Address) -> int:
 
 
 def allocate(dues: Sequence[Due], limit_usd6: int) -> list[tuple[Work, int]]:
-    """Split `limit_usd6` over the first MAX_PARTS dues, in order. Return each due's part."""
+    """Allocate up to `limit_usd6` to the first MAX_PARTS dues, in order. Returns their amounts."""
     parts: list[tuple[Work, int]] = []
     for due in dues[:MAX_PARTS]:
         amount = min(due.due_usd6, limit_usd6)

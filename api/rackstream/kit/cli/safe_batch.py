@@ -38,7 +38,8 @@ def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
 
 
 def checksum(batch: object) -> str:
-    """The batch's checksum. Without it, the Transaction Builder warns of a modified file."""
+    """Compute the batch's checksum. Without it, the Transaction Builder warns of a modified
+    file."""
     return to_hex(keccak256(_canonical(batch).encode()))
 
 

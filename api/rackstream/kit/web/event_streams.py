@@ -53,7 +53,7 @@ _Reading_co = TypeVar("_Reading_co", bound=AtBlock, covariant=True)
 
 class BlockSource(Protocol[_Reading_co]):
     async def latest(self) -> _Reading_co:
-        """The newest final block; the same object until there is a newer one."""
+        """Return a reading of the newest final block. It is reused until there is a newer block."""
 
 
 class EventStreams(Generic[_Reading]):

@@ -1,4 +1,4 @@
-"""The endpoint for lease statements, which keepers and lessees use."""
+"""Defines the endpoint from which keepers and lessees get lease statements."""
 
 from __future__ import annotations
 

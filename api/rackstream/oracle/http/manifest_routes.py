@@ -1,4 +1,4 @@
-"""The endpoints for manifests that are too large for one request."""
+"""Defines the endpoints for manifests that are too large for one request."""
 
 from __future__ import annotations
 

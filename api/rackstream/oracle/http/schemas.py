@@ -75,7 +75,7 @@ class GpuSeconds(Model):
 
 
 class Point(Figures):
-    """The figures from `from` up to `to` (exclusive)."""
+    """The figures for the period that starts at `from` and ends just before `to`."""
 
     from_: int = Field(alias="from", description="Unix seconds.")
     to: int = Field(description="Unix seconds.")
@@ -155,7 +155,7 @@ class ClusterList(Model):
 
 
 class AgentProgress(Model):
-    """An agent's progress: this reporter has all of its batches up to `sequence`."""
+    """An agent's progress: this reporter has all of the agent's batches up to `sequence`."""
 
     agent: Account
     sequence: Uint64
@@ -251,7 +251,7 @@ class RulesVersion(Model):
 
 
 class Readiness(Model):
-    """Whether the reporter can work, and what prevents it."""
+    """Whether the reporter is ready to work and, if not, why."""
 
     is_ready: bool
     failures: dict[str, str] = Field(description="All problems, by check.")

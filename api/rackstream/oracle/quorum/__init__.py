@@ -1,1 +1,1 @@
-"""Proposing, validating and signing reports."""
+"""Proposes, validates and signs reports."""

@@ -97,7 +97,7 @@ async def balance(
     account: Address,
     plan: Callable[[], Awaitable[PlannedDay]],
 ) -> Finding:
-    """Check for how many days the account can pay for transactions."""
+    """Check how many days of transactions the account's balance can pay for."""
     async with _sent_transactions(settings.database_url) as transactions:
         forecaster = BalanceForecaster(
             client=client,

@@ -1,4 +1,4 @@
-"""The tables that every service uses."""
+"""Defines the database tables that every service uses."""
 
 from __future__ import annotations
 

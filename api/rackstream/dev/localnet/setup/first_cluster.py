@@ -130,7 +130,7 @@ async def issue(
     operator: Account,
     holders: Mapping[Account, int],
 ) -> None:
-    """Register a cluster as `cluster_id`, issue whole shares, and go live without an offering."""
+    """Register a cluster, issue `holders` their whole shares, and go live without an offering."""
     await actors.run(REGISTRAR, clusters.register, cluster, issuer.address)
     trustee = account(dev_accounts.TRUSTEE).address
     await actors.run(issuer, clusters.appoint, cluster_id, roles.OPERATOR, operator.address)

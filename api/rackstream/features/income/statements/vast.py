@@ -21,7 +21,7 @@ _COMMAND: Final = "`vastai show earnings --raw --start_date DAY --end_date DAY`"
 
 
 def is_vast(start: Sequence[str]) -> bool:
-    """Whether a file that begins with these lines has Vast.ai's earnings."""
+    """Whether a file that begins with these lines is an earnings statement from Vast.ai."""
     return any(map(_KEYS.search, start))
 
 

@@ -1,4 +1,4 @@
-"""`rackstream loan` and `rackstream consent`."""
+"""Defines the commands `rackstream loan` and `rackstream consent`."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address, ClusterId, Epoch
 
 _INDEX_FRACTION_BITS: Final = 72
-"""The fractional bits of a lender's earnings. Mirrors Facility.INDEX_FRACTION_BITS."""
+"""The number of fractional bits in a lender's earnings. Mirrors Facility.INDEX_FRACTION_BITS."""
 
 _MIN_SECONDS: Final = 86_400
 """The shortest period for which the debt service coverage ratio is computed."""
@@ -74,7 +74,7 @@ class LoanReading:
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """A cluster's earnings and debt service between two Unix seconds."""
+    """A cluster's earnings and the loan payments due in a period. Times are in Unix seconds."""
 
     since: int
     until: int
@@ -83,7 +83,7 @@ class Coverage:
 
     @property
     def ratio_bps(self) -> int | None:
-        """The debt service coverage ratio (DSCR), in 1/10,000."""
+        """The debt service coverage ratio (DSCR), in basis points."""
         return coverage_down(self.earned_usd6, self.due_usd6)
 
     @property
@@ -138,7 +138,7 @@ class LoansReading:
 
 
 class LoanReader:
-    """Reads the loans of Vehicles. A deployment without an Offering has none."""
+    """Reads the loans of offered clusters. There are none without an Offering contract."""
 
     def __init__(self, platform: Platform) -> None:
         self._registry = platform.registry
@@ -205,8 +205,7 @@ class LoanReader:
         )
 
     async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
-        """The amount that can still be lent for hardware. Excludes loans reserved for
-        refinancing."""
+        """Sum what can still be lent for hardware, excluding loans reserved for refinancing."""
         limits, usd6 = await self._offerings.loan_limits(vehicle.address), 0
         for loan in loans:
             state, limit = loan.state, limits[loan.address]
@@ -296,7 +295,7 @@ class LoanReader:
         return Coverage(since, now, await self.earned_usd6(cluster_id, since, block), due)
 
     async def earned_usd6(self, cluster_id: ClusterId, since: int, block: Block) -> int:
-        """Sum the income distributed since the Unix second `since`, net of running cost."""
+        """Sum the income distributed after the Unix time `since`, net of running cost."""
         events = self._distributed.setdefault(
             cluster_id,
             FollowedEvents(

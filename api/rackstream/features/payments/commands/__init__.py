@@ -1,4 +1,4 @@
-"""`rackstream payment` and `rackstream model`."""
+"""Defines the commands `rackstream payment` and `rackstream model`."""
 
 from rackstream.features.payments.commands.models import model
 from rackstream.features.payments.commands.payments import payment

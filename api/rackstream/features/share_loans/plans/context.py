@@ -1,4 +1,4 @@
-"""The chain state and helpers that all planners of loans against shares use."""
+"""Provides the chain state and helpers that are needed to plan loans against shares."""
 
 from __future__ import annotations
 

@@ -72,7 +72,7 @@ def _words(planes: bytes) -> bytes:
 
 
 def downgrade() -> None:
-    """Fails if there are blocks, which earlier revisions cannot read."""
+    """Revert the schema. Fails if table `blocks` has rows, which earlier revisions cannot read."""
     if op.get_bind().scalar(sa.text("select exists (select from blocks)")):
         raise RuntimeError("earlier releases cannot read the batches in table blocks")
     op.drop_column("closed_shards", "block_ids")
