@@ -16,10 +16,10 @@ from typing import Protocol
 
 class Clock(Protocol):
     def now_ms(self) -> int:
-        """Unix milliseconds."""
+        """Return the current Unix time in milliseconds."""
 
     def now(self) -> int:
-        """Unix seconds, rounded down."""
+        """Return the current Unix time in seconds, rounded down."""
 
 
 class SystemClock:

@@ -34,7 +34,7 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Epoch, GpuId
 _log = structlog.get_logger(__name__)
 
 ANSWER_SECONDS = 5.0
-"""Timeout for fetching a reporter's GPU list. It is short, because sampling waits meanwhile."""
+"""The timeout for fetching a reporter's GPU list. It is short, as the fetch delays sampling."""
 
 CLOCK_TOLERANCE_MS = 60_000
 """How far a reporter's clock may lag. For this long after an hour begins, a reporter may still

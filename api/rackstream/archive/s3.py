@@ -1,4 +1,4 @@
-"""An archive in an S3-compatible store: `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`."""
+"""Stores an archive in an S3-compatible bucket: `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ class StuckPayment:
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    """x402 payments that were settled before their usage was known."""
+    """A batch of x402 payments that were settled before their usage was known."""
 
     gateway: Address
     work: Work
@@ -137,7 +137,7 @@ class StuckPaymentFinder:
     async def find(
         self, cluster_id: ClusterId, gateways: Sequence[Address] = ()
     ) -> list[StuckPayment]:
-        """Find a cluster's stuck payments. `gateways` are checked besides those seen in events."""
+        """Find a cluster's stuck payments. Checks `gateways` and all gateways seen in events."""
         return [
             *[stuck async for stuck in self._unswept(cluster_id, gateways)],
             *[stuck async for stuck in self._unreported(cluster_id)],

@@ -1,4 +1,4 @@
-"""Signatures of contract accounts (ERC-1271): the account itself decides whether one is valid."""
+"""Verifies signatures of contract accounts (ERC-1271) by asking the account itself."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from rackstream.errors import Busy, ChainError, ContractReverted
 from rackstream.types import Address, Digest
 
 _IS_VALID_SIGNATURE: Final = bytes.fromhex("1626ba7e")
-"""The selector of `isValidSignature(bytes32,bytes)`, and its answer for a valid signature."""
+"""The selector of `isValidSignature(bytes32,bytes)`, which is also what that function returns for a
+valid signature."""
 
 
 _MAX_GAS: Final = 1_000_000

@@ -1,4 +1,4 @@
-"""The names of public chains, and the URLs of their nodes."""
+"""Names public chains, and checks the URLs of their nodes."""
 
 from __future__ import annotations
 
@@ -31,23 +31,23 @@ MAIN_NETWORKS: Final = {
     81457: "Blast",
     534352: "Scroll",
 }
-"""Chains on which USDC is real money, with their names."""
+"""The names of the chains on which USDC is real money, by chain id."""
 
 
 _COINS: Final = {
     50: "XDC", 56: "BNB", 100: "XDAI", 137: "POL", 143: "MON", 146: "S", 999: "HYPE", 1329: "SEI",
     5000: "MNT", 42220: "CELO", 43114: "AVAX",
 }  # fmt: skip
-"""The coin for gas, where it is not ETH."""
+"""The symbol of the coin that pays for gas, for the chains that do not use ETH."""
 
 
 def coin_of(chain_id: int) -> str:
-    """The symbol of the coin that pays for gas."""
+    """Return the symbol of the coin that pays for gas."""
     return _COINS.get(chain_id, "ETH")
 
 
 def wallet_parameters(chain_id: int, rpc_url: str) -> dict[str, object]:
-    """The parameter of `wallet_addEthereumChain` (EIP-3085), with which a wallet adds a chain."""
+    """Build the `wallet_addEthereumChain` parameter (EIP-3085) that adds a chain to a wallet."""
     name = "Rackstream local" if chain_id == LOCAL_CHAIN_ID else network_name(chain_id)
     coin = coin_of(chain_id)
     return {
@@ -59,7 +59,7 @@ def wallet_parameters(chain_id: int, rpc_url: str) -> dict[str, object]:
 
 
 def network_name(chain_id: int) -> str:
-    """A chain's name in a sentence, as in "your wallet is on …"."""
+    """Return a chain's name for use in a sentence, such as "your wallet is on …"."""
     if chain_id == LOCAL_CHAIN_ID:
         return "the local chain"
     return MAIN_NETWORKS.get(chain_id, f"chain {chain_id}")

@@ -1,4 +1,4 @@
-"""The verbs of `rackstream cluster` that show who paid for its GPUs."""
+"""Defines the subcommands of `rackstream cluster` that show who paid for a cluster's GPUs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ hours_option = click.option(
 @cluster_argument
 @hours_option
 async def quality(run: Run, cluster_id: int, hours: int) -> None:
-    """Show unbilled GPU time and income from related parties, by the hour."""
+    """Show a cluster's unbilled GPU time and its income from related parties, for each hour."""
     from rackstream.audit.revenue_auditor import RevenueAuditor
     from rackstream.features.income.tables import quality_table
 
@@ -50,7 +50,7 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
     help="Number of payments.",
 )
 async def inference(run: Run, cluster_id: int, limit: int) -> None:
-    """List a cluster's last payments for inference."""
+    """List the most recent inference payments that a cluster has received."""
     from rackstream.features.payments.allocations import allocations_table, read_allocations
 
     found = await read_allocations(run.platform, cluster_id, limit)

@@ -1,4 +1,4 @@
-"""`rackstream completion`."""
+"""Defines the command `rackstream completion`, which prints a shell completion script."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""The features of the contracts, one folder each. See README.md."""
+"""Contains one package for each feature of the contracts. See README.md."""

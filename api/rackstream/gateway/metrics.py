@@ -128,7 +128,7 @@ class Metrics(SendingMetrics):
         self._seconds.observe(seconds)
 
     def locked(self, number: int, usd6_by_state: Mapping[str, int]) -> None:
-        """Set the number of locked channels and the locked amount by state."""
+        """Set the number of locked channels, and the amount locked in each state."""
         self._locks.set(number)
         for state, amount_usd6 in usd6_by_state.items():
             self._locked.labels(state).set(amount_usd6)

@@ -1,4 +1,4 @@
-"""The list of all kinds of tasks that a keeper does."""
+"""Creates a task finder for each kind of task that a keeper performs."""
 
 from __future__ import annotations
 

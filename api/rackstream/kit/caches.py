@@ -140,7 +140,8 @@ async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) ->
 
 
 class Turns:
-    """Limits concurrency: `at_a_time` tasks run, and `waiting` more can queue."""
+    """Limits concurrency. `at_a_time` is how many tasks may run, and `waiting` how many may
+    queue."""
 
     def __init__(self, at_a_time: int = 4, waiting: int = 64) -> None:
         self._places = asyncio.Semaphore(at_a_time)

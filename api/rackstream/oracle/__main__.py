@@ -133,7 +133,7 @@ def _archive(settings: OracleSettings) -> Archive | None:
 
 
 def _accounts(settings: OracleSettings) -> tuple[SigningAccount, SigningAccount]:
-    """The accounts that sign reports and send transactions. Raises KeyRefused."""
+    """Load the accounts that sign reports and send transactions. Raises KeyRefused."""
     signer = _account(settings.signing_key(), settings)
     key = settings.transmitting_key()
     return signer, signer if key is None else _account(key, settings)

@@ -183,7 +183,8 @@ async def _reporters(setup: Setup, client: ChainClient) -> tuple[Address, ...]:
 
 
 async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Finding]:
-    """Show which accounts sign and transmit, and check that their keys are available."""
+    """Show which accounts sign reports and send transactions. Check that their keys are
+    available."""
     signer, transmitter = setup.signer, setup.transmitter
     if transmitter.address == signer.address:
         yield good("keys", f"{signer.address} signs the reports and pays for transactions")

@@ -387,7 +387,7 @@ class Reporter:
             await self._close()
 
     def evidence(self, epoch: Epoch) -> Evidence:
-        """The `Evidence` implementation for the rules of `epoch`."""
+        """Return the `Evidence` implementation for the rules that apply in `epoch`."""
         is_sharded = self.schedule.rules_at(epoch).is_sharded
         return self.sharded_evidence if is_sharded else self.listed_evidence
 
@@ -399,7 +399,7 @@ class Reporter:
             raise NotStarted("the reporter is starting; try again")
 
     async def health(self) -> Health:
-        """Whether the reporter can work now, and what prevents it."""
+        """Check whether the reporter can work now, and report any problems that prevent this."""
         failures = {"database": self._start_failure.message} if self._start_failure else {}
         if self._is_started:
             failures = await self._runtime.failures()

@@ -71,7 +71,8 @@ class IngestWorker:
             raise NotStarted("the worker is starting; try again")
 
     async def require_ready(self) -> Response:
-        """200 if the worker can accept samples; otherwise 503 with the reason."""
+        """Return 200 if the worker can accept samples. Otherwise raise an error, which becomes a
+        503."""
         self.require_started()
         self._watch.current()
         await self._database.ping()

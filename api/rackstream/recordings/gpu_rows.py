@@ -21,7 +21,7 @@ from rackstream.tables.times import DATE, TIME_NAMES, TimedRows
 from rackstream.types import BPS
 
 _UNIQUE_NAMES: Final = ("container_ip", "uuid", "gpu uuid", "serial", "serial number")
-"""Columns that tell GPUs apart across hosts."""
+"""The names of the columns that identify a GPU uniquely, even across hosts."""
 
 _TIME: Final = Column("time", ("timestamp_anon", *TIME_NAMES))
 _VALUE: Final = Column("value", (
@@ -46,7 +46,7 @@ _STATISTIC: Final = re.compile(
 )
 
 _WHOLES: Final = {"": 100, "%": 100, "percent": 100, "pct": 100, "ratio": 1}
-"""The value that means fully busy, by unit."""
+"""The utilisation value that means "fully busy", for each unit."""
 
 _CACHED_NUMBERS: Final = 100_000
 

@@ -72,7 +72,7 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class EarnedDay:
-    """The income of one day from one share, in 10⁻⁶ dollars."""
+    """One day's income from a holding of one share token, in 10⁻⁶ dollars."""
 
     day: date
     share: Share
@@ -170,7 +170,7 @@ class IncomeStatement:
 
 @dataclass(frozen=True, slots=True)
 class Year:
-    """A calendar year in a time zone. Raises OutOfRange outside FIRST_YEAR to LAST_YEAR."""
+    """A calendar year in a time zone. Raises OutOfRange before FIRST_YEAR or after LAST_YEAR."""
 
     number: int
     zone: ZoneInfo
@@ -196,7 +196,7 @@ class Year:
 
 
 def parse_zone(name: str) -> ZoneInfo:
-    """The time zone with this name, such as Europe/Berlin. Raises Malformed."""
+    """Find the time zone that has this name, such as `Europe/Berlin`. Raises Malformed."""
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):

@@ -185,11 +185,11 @@ class ChainIndexStore:
     # -- reading ----------------------------------------------------------------------------------
 
     async def position(self) -> IndexedBlock | None:
-        """The last block that was read."""
+        """Return the last block that was indexed."""
         return await self.block_until(2**62)
 
     async def block_until(self, number: int) -> IndexedBlock | None:
-        """The newest stored block up to this number."""
+        """Return the newest stored block whose number is at most `number`."""
         query = "select * from chain_blocks where number <= :number order by number desc limit 1"
         row = (await self.database.read(text(query), {"number": number})).one_or_none()
         return None if row is None else IndexedBlock(row.number, Digest(row.hash), row.mined_at)
@@ -204,7 +204,7 @@ class ChainIndexStore:
         return {row.cluster_id: stream_of(row) for row in rows}
 
     async def splits(self, clusters: Iterable[ClusterId]) -> dict[ClusterId, SplitTotals]:
-        """Return the split of these clusters' income so far."""
+        """Return how each cluster's waterfall has split its income so far."""
         rows = await self._newest("income_splits", clusters)
         return {row.cluster_id: split_of(row) for row in rows}
 
@@ -221,7 +221,7 @@ class ChainIndexStore:
     async def accounts(
         self, owners: Iterable[tuple[ClusterId, Address]]
     ) -> dict[ClusterId, dict[Earner, IncomeAccount]]:
-        """The newest state of all accounts of these owners, by cluster."""
+        """Return the newest state of each of these owners' income accounts, by cluster."""
         pairs = list(owners)
         values = {
             "clusters": [cluster for cluster, _ in pairs],
@@ -233,7 +233,7 @@ class ChainIndexStore:
         return found
 
     async def paid(self, cluster_id: ClusterId, key: Earner) -> tuple[int, int]:
-        """The sums of an account's payments of income and of capital, in 10⁻⁶ dollars."""
+        """Sum the income, and separately the capital, paid to an account, in 10⁻⁶ dollars."""
         query = _PAID_TO_OWNER if key.payee is None else _PAID_TO_PAYEE
         values = {"cluster_id": cluster_id, "owner": address_bytes(key.owner), "payee": _payee(key)}
         income, capital = (await self.database.read(text(query), values)).one()
@@ -269,7 +269,7 @@ class ChainIndexStore:
                 )
 
     async def advance(self, batch: IndexBatch, before: IndexedBlock | None) -> None:
-        """Add a batch in one transaction. `before` is the previous position."""
+        """Add a batch in one transaction. `before` is the last block indexed before this batch."""
         async with self.database.writing() as connection:
             await _add_blocks(connection, batch.blocks)
             if before is not None and batch.blocks and batch.blocks[-1].number > before.number:
@@ -323,7 +323,7 @@ class ChainIndexStore:
 
 
 async def _delete_contract(connection: AsyncConnection, row: Row[*tuple[Any, ...]]) -> None:
-    """Delete the events of a contract whose registration a reorganisation has removed."""
+    """Delete the events of a contract whose registration was undone by a reorganisation."""
     await connection.execute(
         text("delete from chain_events where contract = :address"), {"address": row.address}
     )

@@ -68,7 +68,7 @@ class DueCallReader:
         self._waterfall = platform.waterfall
 
     async def read(self, cluster_id: ClusterId, block: int) -> DueCalls:
-        """Simulate a cluster's due calls at a block. Raises the errors of `ChainClient.request`."""
+        """Find which calls are due at a block. Raises the errors of `ChainClient.request`."""
         oracle, waterfall = self._oracle, self._waterfall
         calls = (
             (oracle.address, oracle.encode_finalize(cluster_id, _MAX_EPOCHS)),

@@ -1,4 +1,4 @@
-"""Serves the platform file: the deployment record, and the signed URLs of its services."""
+"""Serves the platform file, which holds the deployment record and the services' signed URLs."""
 
 from __future__ import annotations
 

@@ -35,13 +35,13 @@ DEADLINE_SECONDS = 3.0
 a later reading then succeeds."""
 
 REOPEN_SECONDS = 30.0
-"""Minimum time between two attempts to find lost GPUs again."""
+"""The minimum time between two attempts to find lost GPUs again."""
 
 _RECOVERY_ACTION_FIELD = 230
-"""NVML_FI_DEV_GET_GPU_RECOVERY_ACTION, which older versions of nvidia-ml-py do not name."""
+"""The value of NVML_FI_DEV_GET_GPU_RECOVERY_ACTION, which older nvidia-ml-py versions lack."""
 _RECOVERY_BY_RESET = 1
 _RESET_REQUIRED = 16
-"""NVML_ERROR_RESET_REQUIRED, with which any query can fail."""
+"""The error code NVML_ERROR_RESET_REQUIRED. Any query can fail with it."""
 
 
 @dataclass(slots=True)

@@ -81,7 +81,7 @@ _ASK_REPORTERS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class _Posted:
-    """A report on chain. `accepted` has each cluster's figures as the contract stored them."""
+    """A report posted on chain. `accepted` holds each cluster's figures as stored on chain."""
 
     root: Digest
     epoch: Epoch
@@ -131,7 +131,7 @@ class ReportCheck:
         self._proofs = ProofCheck(platform, source.gpus, schedule, workers)
         self._shards = ShardCheck(source, self._proofs, workers, options)
         self.samples = 0
-        """Samples that were checked so far."""
+        """The number of samples checked so far."""
 
     async def findings(self) -> AsyncIterator[Finding]:
         """Yield one finding for each report's signatures and root, and one for each of its
@@ -317,7 +317,7 @@ class ReportCheck:
         return await self._source.batch(batch_id, fault_of)
 
     def _signers(self, call: PostedCall) -> list[Address | None]:
-        """The account behind each signature; None for an invalid one."""
+        """Recover the account that made each signature; None for an invalid signature."""
         set_id, epoch, round_, root = astuple(call.header)
         signers: list[Address | None] = []
         for report in split_signatures(set_id, epoch, round_, root, call.figures, call.signatures):
@@ -329,7 +329,8 @@ class ReportCheck:
 
 
 def _follow(queue: _Queue, accepted: dict[ClusterId, int], event: TimedEvent) -> Finding | None:
-    """Remember the figures that the contract accepts, and compare them once they become final."""
+    """Remember the figures that the contract accepts, and later compare them with the final
+    ones."""
     fields = event.event.fields
     key = cluster_id, epoch = ClusterId(fields["clusterId"]), Epoch(fields["epoch"])
     figures = fields["figures"]

@@ -1,4 +1,4 @@
-"""The release of each contract in a deployment. A deployed contract's release never changes."""
+"""Finds the release of each contract in a deployment. A contract's release never changes."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class DeployedReleases:
         return None
 
     def of(self, key: str) -> Release:
-        """A recorded contract's release. Raises UnknownRelease if this package does not have it."""
+        """Return a recorded contract's release. Raises UnknownRelease if this package lacks it."""
         return self._of_entry(self.deployment.entry_of(key))
 
     def code_of(self, key: str) -> ReleasedContract:

@@ -34,7 +34,7 @@ from rackstream.errors import ConfigurationError, DeploymentMalformed, Deploymen
 from rackstream.redaction import host_of
 
 MAX_BYTES: Final = 16 * 1024 * 1024
-"""The size limit of a record, enough for the shares of 20,000 clusters."""
+"""The maximum size of a deployment record. It is enough for 20,000 clusters' share contracts."""
 
 MAX_SECONDS: Final = 60
 """The time limit of the whole download."""

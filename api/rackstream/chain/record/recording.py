@@ -117,7 +117,8 @@ def save(platform: Platform, deployment: Deployment) -> None:
 
 
 def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:
-    """Yield (name, release) for each contract that new code could be, the likeliest first."""
+    """Yield the name and release of each contract that newly deployed code could be. The most
+    likely contracts come first."""
     yield from platform.releases.by_name().items()
     for release in map(contract_releases.load, reversed(contract_releases.finished())):
         yield from ((name, release) for name in release.contracts)

@@ -1,4 +1,4 @@
-"""Old spellings of `rackstream cluster`."""
+"""Keeps the old names of the `rackstream cluster` commands working."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ async def suspend(run: Run, cluster_id: int, resume: bool) -> None:
 async def schedule_spec(
     run: Run, cluster_id: int, withdraw: bool, dry_run: bool, **wanted: Any
 ) -> None:
-    """Change a cluster's specification. Without an option: show the scheduled change."""
+    """Change a cluster's specification. If no option is given, show the scheduled change."""
     if withdraw:
         if dry_run or any(wanted.values()):
             raise click.UsageError("--withdraw excludes all changes and --dry-run")

@@ -1,4 +1,4 @@
-"""The old spelling of `rackstream power`."""
+"""Keeps the old form of the `rackstream power` command working."""
 
 from __future__ import annotations
 

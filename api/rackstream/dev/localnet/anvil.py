@@ -162,7 +162,7 @@ class Anvil:
                 raise ProcessFailure(f"anvil could not be restored: {error}") from error
 
     def mine(self, blocks: int) -> None:
-        """Mine empty blocks, all with the same time. Raises NodeGone."""
+        """Mine empty blocks that all have the same timestamp. Raises NodeGone."""
         if blocks:
             rpc(self.port, "anvil_mine", hex(blocks), "0x0")
 

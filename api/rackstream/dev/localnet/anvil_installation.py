@@ -19,7 +19,7 @@ _INSTALL_SECONDS: Final = 600
 
 
 class AnvilMissing(ConfigurationError):
-    """There is no anvil, and it could not be installed."""
+    """The program anvil was not found, and could not be installed."""
 
     code = "anvil-missing"
 

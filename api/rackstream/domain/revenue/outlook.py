@@ -37,7 +37,7 @@ MAX_RENT_USD6: Final = 1_000 * 10**6
 _SHARE: Final = 10**6
 _CENT: Final = 10**4
 _ONE: Final = 10**9
-"""Monthly factors are counted in 1/_ONE."""
+"""The fixed-point value that represents 1 in a monthly factor."""
 
 
 class Debt(NamedTuple):
@@ -93,7 +93,7 @@ class Case:
 
     @cached_property
     def months(self) -> list[Payday]:
-        """The payout of each month. The last one includes the resale and the reserve."""
+        """The monthly payouts. The last one includes the hardware's resale and the reserve."""
         deal = self.deal
         model = LifeModel(deal.terms, deal.now, (deal.shares,), reserve=deal.reserve_usd6)
         model.operator = -deal.shortfall_usd6
@@ -205,12 +205,12 @@ def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | 
 
 
 def rent_after_down(rent_usd6: int, change_bps: int, months: int) -> int:
-    """The rent after some months, if it changes by `change_bps` a year."""
+    """Compute the rent after `months` months, if it changes by `change_bps` a year."""
     return int(rent_usd6 * _monthly(change_bps) ** months // _ONE**months)
 
 
 @lru_cache(maxsize=64)
 def _monthly(change_bps: int) -> int:
-    """Convert an annual change to a monthly compounding factor, in 1/_ONE."""
+    """Convert an annual change to a monthly compounding factor, scaled by `_ONE`."""
     year = (BPS + change_bps) * _ONE**12
     return bisect_left(range(2 * _ONE), True, key=lambda factor: factor**12 * BPS >= year)

@@ -24,7 +24,7 @@ LEDGER_EVENTS: Final = frozenset(
         "AssignedIncomeClaimed",
     }
 )
-"""The events of a share that change its accounts."""
+"""The events of a share contract that change its holders' income accounts."""
 
 
 @dataclass(slots=True)
@@ -78,7 +78,7 @@ class ShareReplay:
     _is_stream_changed: bool = False
 
     def apply(self, name: str, fields: Mapping[str, Any], now: int) -> None:
-        """Apply one of LEDGER_EVENTS, emitted at the Unix second `now`."""
+        """Apply an event from LEDGER_EVENTS that was emitted at the Unix time `now`."""
         if name == "StreamFunded":
             self.stream.fund(now, fields["amountUsd6"])
             self._is_stream_changed = True
@@ -94,7 +94,8 @@ class ShareReplay:
             self._changing(fields["owner"], fields["payee"]).claimed_usd6 += fields["amountUsd6"]
 
     def take_changes(self) -> tuple[bool, set[Earner]]:
-        """Return whether the stream has changed, and the changed accounts, since the last call."""
+        """Return the changes since the last call: whether the stream changed, and which accounts
+        did."""
         changes = self._is_stream_changed, self._changed
         self._is_stream_changed, self._changed = False, set()
         return changes

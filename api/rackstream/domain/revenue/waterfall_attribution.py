@@ -166,5 +166,5 @@ class WaterfallAttribution:
         self.drawn += self.reserve.take(amount_usd6)
 
     def stream(self, amount_usd6: int) -> Fraction:
-        """Forward money to the holders' stream; returns its traced part."""
+        """Forward money to the holders' stream. Returns how much of that money is being traced."""
         return self.waiting.take(amount_usd6)

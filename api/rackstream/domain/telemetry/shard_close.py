@@ -232,7 +232,7 @@ def _measure(
 
 
 def _sums(index: NDArray[Any], values: NDArray[Any], size: int) -> _Integers:
-    """The exact sum of the values for each index."""
+    """Group `values` by `index`, and return the exact sum of each group."""
     sums = np.zeros(size, np.int64)
     np.add.at(sums, index, values.astype(np.int64, copy=False))
     return sums

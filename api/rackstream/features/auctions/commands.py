@@ -1,4 +1,4 @@
-"""`rackstream auction`."""
+"""Defines `rackstream auction`, whose subcommands start, bid in and close a cluster's auction."""
 
 from __future__ import annotations
 

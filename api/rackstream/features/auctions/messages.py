@@ -1,4 +1,4 @@
-"""Sentences about auctions, for the terminal and the pages."""
+"""Builds the messages about auctions that the terminal and the web pages show."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def describe_division(parts: PriceDivision) -> str:
 
 
 def describe_per_share(parts: PriceDivision, supply: int) -> str:
-    """Format the holders' part per share, rounded down to a hundredth of a cent."""
+    """Format the holders' proceeds per share, rounded down to a hundredth of a cent."""
     usd6 = parts.holders_usd6 * UNIT // (supply or 1) // 100 * 100
     return f"{price(usd6)} a share"
 

@@ -1,4 +1,4 @@
-"""The page of a cluster's auction, the bidders' transactions, and their REST route."""
+"""Defines the auction page, the wallet routes for bidders, and the REST route for auctions."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ async def get_cure(request: Request, clusters: str, rank: int) -> Response:
 
 @routes.wallet("/withdraw-bid")
 async def get_withdraw(request: Request, address: str, clusters: str) -> Response:
-    """The transaction that refunds a bidder's losing bids."""
+    """Return the transaction that refunds a bidder's losing bids."""
     bidder = parse_address(address, "address")
     return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], bidder)
 

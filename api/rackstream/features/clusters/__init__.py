@@ -1,1 +1,1 @@
-"""Clusters of GPUs: registration, specification and life cycle."""
+"""Handles the registration, specification and life cycle of GPU clusters."""

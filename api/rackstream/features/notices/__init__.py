@@ -1,1 +1,1 @@
-"""Notices that tell investors about risks and deadlines of a cluster or their wallet."""
+"""Tells investors about the risks and deadlines that concern a cluster or their wallet."""

@@ -106,7 +106,8 @@ class Notice:
 
     @property
     def term(self) -> str:
-        """Format the notice for an order's terms. On pages, users must acknowledge a "Warning"."""
+        """The notice as a line of an order's terms. Web pages ask the user to acknowledge lines
+        that start with "Warning"."""
         return f"{'Warning' if self.severity else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:

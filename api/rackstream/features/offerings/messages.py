@@ -1,4 +1,4 @@
-"""Sentences about offerings: their state, outcomes, and the contract's errors."""
+"""Builds the messages that describe offerings' states and outcomes, and the contract's errors."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ STATE_WORDS: Final = {
 
 
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
-    """Explain which holding rule forbids the investor to own this many shares (`wanted`)."""
+    """Explain which holding rule prevents the investor from owning the number of shares
+    `wanted`."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
             f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"

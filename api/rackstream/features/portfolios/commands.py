@@ -1,4 +1,4 @@
-"""`rackstream portfolio`."""
+"""Defines `rackstream portfolio`, which shows an account's holdings and buys across clusters."""
 
 from __future__ import annotations
 

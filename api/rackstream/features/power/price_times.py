@@ -61,7 +61,7 @@ class TimeCells:
 
 
 class PriceTimes:
-    """Parses the times of a price table. `notes` lists conflicts between file and options."""
+    """Parses the times in a price table. `notes` lists where the file and the options conflict."""
 
     def __init__(self, rows: Rows, zone: tzinfo | None, date_order: str | None) -> None:
         """`date_order` says whether the day or the month comes first in a date. It is known from
@@ -96,7 +96,8 @@ class PriceTimes:
         return unix_seconds(self._flagged(times, cells), self._name, self._zone), words, is_end
 
     def _take_zone(self, names: set[str]) -> None:
-        """Choose the zone from the first source that names one: header, rows, title, `--zone`."""
+        """Take the time zone from the first of these that names one: header, rows, title,
+        `--zone`."""
         rows, given, place = self._rows, self._zone, self._rows.place("time")
         texts, in_rows = [place.label], "" if "" in names else ", ".join(sorted(names))
         if not place.is_unit_given:

@@ -1,4 +1,4 @@
-"""Messages about reporters and disputes, including explanations of their contracts' errors."""
+"""Builds the messages about reporters and disputes, and explains their contracts' errors."""
 
 from __future__ import annotations
 

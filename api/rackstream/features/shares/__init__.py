@@ -1,1 +1,1 @@
-"""A cluster's shares: who may hold them, pledges, freezes and legal orders."""
+"""Handles who may hold a cluster's shares, as well as pledges, freezes and legal orders."""

@@ -63,7 +63,8 @@ class ShareYield:
 
     @property
     def write_off_bps(self) -> int | None:
-        """The yearly write-off, in basis points of the price; None after the hardware's life."""
+        """The yearly write-off, in basis points of the price; None once the hardware's life is
+        over."""
         left = self.life_left_seconds
         return -(-YEAR_SECONDS * BPS // left) if left > 0 else None
 

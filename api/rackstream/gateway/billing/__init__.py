@@ -1,1 +1,1 @@
-"""Charges and receipts of requests."""
+"""Charges for requests, and issues their receipts."""

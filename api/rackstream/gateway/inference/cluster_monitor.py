@@ -31,7 +31,7 @@ from rackstream.types import ClusterId
 _log = structlog.get_logger(__name__)
 
 RELIABLE_BPS: Final = 9_500
-"""Minimum availability of a reliable cluster, in 1/10,000 of the contracted time."""
+"""The minimum availability of a reliable cluster, in basis points of the contracted time."""
 
 _POLL_SECONDS: Final = 15.0
 
@@ -71,7 +71,7 @@ async def require_stated(
 
 
 class ClusterMonitor:
-    """Keeps the fleet's cluster health up to date. `run` is its loop."""
+    """Keeps the fleet informed of each cluster's health. `run` is the background loop."""
 
     def __init__(
         self, fleet: Fleet, client: ChainClient, deployment: Deployment, clock: Clock

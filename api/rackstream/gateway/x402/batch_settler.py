@@ -69,7 +69,7 @@ class _Outcome:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class BatchSettler:
-    """Settles the payments of one gateway. `run` is its loop."""
+    """Settles the x402 payments of one gateway. `run` is the background loop."""
 
     client: ChainClient
     stablecoin: Stablecoin
@@ -165,7 +165,7 @@ class BatchSettler:
                 await self._wake.wait()
 
     async def _until_next_block(self) -> None:
-        """Pause while the open batches only wait for confirmations."""
+        """Wait for a new block or a wake-up, while the open batches only await confirmations."""
         for _ in range(round(_IDLE_SECONDS / _POLL_SECONDS)):
             await self._pause(_POLL_SECONDS)
             if self._wake.is_set() or (await self.client.block()).hash != self._followed_hash:

@@ -35,7 +35,7 @@ class Profiles:
     current: str | None = None
 
     def named(self, name: str) -> Profile:
-        """The profile with this name. Raises ConfigurationError."""
+        """Return the profile that has this name. Raises ConfigurationError."""
         if name not in self.by_name:
             known = ", ".join(self.by_name) or "none"
             raise ConfigurationError(f"there is no profile {name!r}. Profiles: {known}", value=name)
@@ -48,7 +48,7 @@ def path() -> Path:
 
 
 def load() -> Profiles:
-    """The stored profiles. Raises ConfigurationError if the file is damaged."""
+    """Load the stored profiles. Raises ConfigurationError if the file is damaged."""
     try:
         document = json.loads(path().read_bytes())
         by_name = {

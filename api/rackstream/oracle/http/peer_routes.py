@@ -1,4 +1,4 @@
-"""Endpoints for the other reporters. Nothing here is secret; peers verify every answer."""
+"""Defines the endpoints for other reporters. Nothing here is secret; peers verify every answer."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ class ChainWatch:
         return self._snapshot
 
     def current(self) -> ChainSnapshot:
-        """The newest state, if the last refresh succeeded. Otherwise raises its error."""
+        """Return the newest snapshot. If the last refresh failed, raise its error instead."""
         if self.failure is not None:
             raise self.failure
         return self.snapshot
@@ -93,10 +93,7 @@ class ChainWatch:
             await asyncio.sleep(poll_seconds)
 
     async def spec(self, cluster_id: ClusterId, epoch: Epoch) -> ClusterSpec:
-        """The specification in force in `epoch`.
-
-        Raises UnknownCluster, Unavailable or ChainError.
-        """
+        """Read the specification for `epoch`. Raises UnknownCluster, Unavailable or ChainError."""
         if not 1 <= cluster_id <= self.snapshot.cluster_count:
             raise UnknownCluster(cluster_id)
         known = self._specs.get((cluster_id, epoch))
@@ -111,7 +108,7 @@ class ChainWatch:
         return spec
 
     async def cluster(self, cluster_id: ClusterId) -> Cluster:
-        """The cluster as of the newest block. Raises UnknownCluster, Unavailable or ChainError."""
+        """Read a cluster at the newest block. Raises UnknownCluster, Unavailable or ChainError."""
         if not 1 <= cluster_id <= self.snapshot.cluster_count:
             raise UnknownCluster(cluster_id)
         return await self.once_per_block(
@@ -119,7 +116,7 @@ class ChainWatch:
         )
 
     async def once_per_block(self, key: object, read: Callable[[], Awaitable[_Value]]) -> _Value:
-        """The result of `read`, cached under `key` until the next block."""
+        """Return the result of `read`, which is cached under `key` until the next block."""
         cache = self._block_cache
         if key not in cache:
             cache[key] = await read()
@@ -154,11 +151,11 @@ class NewestBlockClock:
         self._watch = watch
 
     def now(self) -> int:
-        """Unix seconds. Raises ChainUnavailable until the first block is read."""
+        """Return the Unix time in seconds. Raises ChainUnavailable until a block has been read."""
         return self._watch.snapshot.block.time
 
     def now_ms(self) -> int:
-        """Unix milliseconds; block times have a resolution of one second."""
+        """Return the Unix time in milliseconds. Block times have a resolution of one second."""
         return self.now() * 1_000
 
 

@@ -41,7 +41,7 @@ from rackstream.errors import Incoherent, Oversized
 from rackstream.types import UINT32_MAX, UINT256_MAX, Address, ClusterId, Digest, Epoch, Signature
 
 MAX_PROPOSAL_BYTES: Final = 32 * 1024 * 1024
-"""Enough for half a million batch ids."""
+"""The maximum size of a proposal. It is enough for half a million batch ids."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ class SignedProposal:
     rules_version: int
 
     def proposer(self, domain: Eip712Domain) -> Address:
-        """The account that signed it. `domain` comes from `oracle_domain`. Raises BadSignature."""
+        """Recover the proposer. `domain` comes from `oracle_domain`. Raises BadSignature."""
         return recover(self.proposal.report.digest(domain), self.signature)
 
 

@@ -1,1 +1,1 @@
-"""GPU attestation: issues challenges, checks the chips' proofs, and decides which GPUs count."""
+"""Attests GPUs: issues challenges, checks the chips' proofs, and decides which GPUs count."""

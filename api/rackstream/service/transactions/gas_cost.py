@@ -11,7 +11,7 @@ _WEI: Final = 10**18
 _USD6: Final = 10**6
 
 EXAMPLE: Final = shake_128(b"").digest(1_000)
-"""Random bytes, which compress as badly as signatures."""
+"""Sample data for pricing bytes on L1. It is random, so it compresses as badly as signatures."""
 
 
 async def gas_price(client: ChainClient) -> int:

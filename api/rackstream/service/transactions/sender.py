@@ -46,10 +46,10 @@ REPLACE_SECONDS: Final = 60.0
 """A transaction is replaced after it has been pending or rejected for this long."""
 
 RESEND_SECONDS: Final = 2.0
-"""Interval for sending a waiting transaction again."""
+"""The interval at which a waiting transaction is sent again."""
 
 PAUSE_SECONDS: Final = 2.0
-"""Pause after the node or the contract has rejected something."""
+"""The length of the pause after the node or the contract has rejected a call."""
 
 # Nodes demand at least a tenth more for a replacement.
 _REPLACEMENT_NUMERATOR: Final = 5

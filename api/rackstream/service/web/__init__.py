@@ -1,1 +1,1 @@
-"""HTTP servers: application, errors, logs and limits."""
+"""Provides what the HTTP servers share: application setup, error handling, logging and limits."""

@@ -55,7 +55,7 @@ def make_app(
 
 
 async def get_livez() -> dict[str, bool]:
-    """Answers as long as the process runs."""
+    """Returns 200 as long as the process is running."""
     return {"isAlive": True}
 
 

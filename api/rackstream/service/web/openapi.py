@@ -1,4 +1,4 @@
-"""Helpers for endpoints: reading request bodies within limits, and documenting responses."""
+"""Helps endpoints to read request bodies within limits, and to document their responses."""
 
 from __future__ import annotations
 

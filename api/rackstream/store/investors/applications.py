@@ -1,4 +1,4 @@
-"""Applications for admission and test dollars. They contain no names and no documents."""
+"""Stores applications for admission and for test dollars. They contain no names or documents."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class ApplicationStore:
         self._database = database
 
     async def save(self, application: Application) -> None:
-        """Add an application, or replace the one with its code."""
+        """Add an application, or replace the stored application that has the same `code`."""
         wallet, recipient = map(address_bytes, (application.wallet, application.recipient))
         row = row_of(application, wallet=wallet, recipient=recipient)
         await self._database.write(

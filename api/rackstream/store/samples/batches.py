@@ -150,7 +150,8 @@ class BatchStore:
     async def with_samples(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
-        """List the unfolded batches that overlap a time window, in order of arrival."""
+        """List the batches that overlap a time window and are not yet folded into blocks, in order
+        of arrival."""
         query = _LISTED + _OVERLAPS + "order by position"
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
         return [ListedBatch(*row) for row in rows]

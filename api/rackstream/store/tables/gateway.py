@@ -1,4 +1,4 @@
-"""A gateway's tables."""
+"""Defines a gateway's database tables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plans a cluster's officers' consents and objections to a Vehicle's calls, and executes calls."""
+"""Plans the transactions that consent to, object to or execute a call proposed to a Vehicle."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
 async def object_to(
     platform: Platform, sender: Address, cluster_id: int, call: VehicleCall
 ) -> Plan:
-    """Plan an objection to `call` for each of the sender's offices, replacing any consent."""
+    """Plan to object to `call` in each office that the sender holds, replacing any consent."""
     vehicle = await vehicle_of(platform, cluster_id)
     text = f"Object to call {short_id(call.id)}."
     return Plan.of(

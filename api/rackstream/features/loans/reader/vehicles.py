@@ -50,7 +50,7 @@ async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
 
 
 async def debts_of(vehicle: Vehicle) -> dict[Address, int]:
-    """The debt of each loan in 10⁻⁶ dollars, the most senior first."""
+    """Read the debt of each loan in 10⁻⁶ dollars, the most senior first."""
     return {
         facility.address: await facility.debt_usd6(block=NEXT_BLOCK)
         for facility in await facilities_of(vehicle)
@@ -59,7 +59,7 @@ async def debts_of(vehicle: Vehicle) -> dict[Address, int]:
 
 @dataclass(frozen=True, slots=True)
 class PriceDivision:
-    """How the price of a sold cluster is split among lenders, operator and holders."""
+    """The split of a cluster's sale price among lenders, operator and holders."""
 
     lenders_usd6: int
     operator_usd6: int
@@ -107,12 +107,12 @@ async def find_call(platform: Platform, cluster_id: int, prefix: str) -> Pending
 
 
 async def lent_by(platform: Platform, facility: Facility, lender: Address) -> int:
-    """The sum of an account's deposits to a loan, in 10⁻⁶ dollars."""
+    """Sum an account's deposits to a loan, in 10⁻⁶ dollars."""
     return await _sum_of(platform, facility, "Deposit", "assets", lender)
 
 
 async def repaid_by(platform: Platform, facility: Facility, payer: Address) -> int:
-    """The sum of an account's repayments of a loan, in 10⁻⁶ dollars."""
+    """Sum an account's repayments of a loan, in 10⁻⁶ dollars."""
     return await _sum_of(platform, facility, "Repaid", "amountUsd6", payer)
 
 
