@@ -23,7 +23,7 @@ MOVED = {
     "domain.api_key": "domain.payments.api_key",
     "domain.gpu_set": "domain.telemetry.gpu_set",
 }
-"""Documented modules that have another name within the package now."""
+"""The new name of each documented module that has moved within the package."""
 
 
 class _OldNames(MetaPathFinder, Loader):

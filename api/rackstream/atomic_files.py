@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def write_atomically(path: Path, content: bytes, mode: int = 0o644) -> None:
-    """Write `content` to disk, then put it in place of `path`. Raises OSError."""
+    """Write `content` to a temporary file, then move that file to `path`. Raises OSError."""
     descriptor, name = tempfile.mkstemp(".part", path.name, path.parent)
     temporary = Path(name)
     try:

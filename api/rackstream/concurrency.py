@@ -1,4 +1,4 @@
-"""Concurrent execution with deterministic results and errors."""
+"""Runs coroutines concurrently, with deterministic results and errors."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ def host_of(url: str) -> str:
 
 
 def redacted(text: str) -> str:
-    """`text` with every URL in it reduced to scheme and host."""
+    """Return `text` with every URL in it reduced to its scheme and host."""
     return _PATH.sub(r"\1/…", _URL.sub(_without_secrets, text))
 
 

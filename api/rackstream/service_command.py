@@ -37,7 +37,7 @@ class Variable(NamedTuple):
 
 
 def service_parser(name: str, settings: type[ServiceEnvironment]) -> ArgumentParser:
-    """The parser of `rackstream NAME`, described by the service's settings."""
+    """Build the parser for `rackstream NAME`. Its help text comes from the service's settings."""
     return ArgumentParser(
         prog=f"rackstream {name}",
         formatter_class=RawDescriptionHelpFormatter,
@@ -75,7 +75,7 @@ def clock_of(settings: FollowerSettings) -> Clock:
 
 
 def variables(settings: type[ServiceEnvironment]) -> Iterator[Variable]:
-    """A service's environment variables, those that are required first."""
+    """Yield a service's environment variables, starting with the required ones."""
     for field in sorted(settings.model_fields.values(), key=lambda field: not field.is_required()):
         assert isinstance(field.validation_alias, AliasChoices)
         names = list(map(str, field.validation_alias.choices))

@@ -11,7 +11,7 @@ from enum import IntEnum
 from typing import Final, NewType
 
 ClusterId = NewType("ClusterId", int)
-"""A cluster on chain: uint32, counted from 1."""
+"""A cluster's id on chain. It is a uint32, and the first id is 1."""
 
 Epoch = NewType("Epoch", int)
 """An hour of Unix time: epoch e covers the seconds [3600 e, 3600 (e + 1))."""
@@ -26,7 +26,7 @@ equal strings.
 """
 
 Digest = NewType("Digest", bytes)
-"""32 bytes: a keccak256 hash, a Merkle root or an EIP-712 digest."""
+"""A 32-byte value: a keccak256 hash, a Merkle root or an EIP-712 digest."""
 
 Signature = NewType("Signature", bytes)
 """65 bytes: r, s, v with v 27 or 28 and s in the lower half, as OpenZeppelin's ECDSA requires."""
@@ -46,7 +46,7 @@ class EnergySource(IntEnum):
 
 
 ZERO_DIGEST: Final = Digest(bytes(32))
-"""The root of an empty set."""
+"""The Merkle root of an empty set."""
 
 LOCAL_CHAIN_ID: Final = 31337
 """Anvil's chain id. Well-known test keys are accepted only on this chain."""
@@ -70,7 +70,7 @@ DISPUTE_WINDOW_SECONDS: Final = 3_600
 hours. With a longer one, their figures become stale before the next figures are final."""
 
 ROUND_SECONDS: Final = 60
-"""The next reporter becomes the proposer after this time without a report."""
+"""The length of a round. If no report is agreed in a round, the next reporter proposes one."""
 
 MAX_REPORTERS: Final = 31
 
@@ -90,7 +90,7 @@ MAX_GPUS: Final = 1_000_000
 """The most GPUs in one cluster. The packed hourly figures would overflow above 1,193,046 GPUs."""
 
 BPS: Final = 10_000
-"""Basis points in 100 %."""
+"""The number of basis points in 100 %."""
 
 UINT16_MAX: Final = 2**16 - 1
 UINT32_MAX: Final = 2**32 - 1
@@ -98,7 +98,7 @@ UINT64_MAX: Final = 2**64 - 1
 UINT256_MAX: Final = 2**256 - 1
 
 JSON_SAFE_INTEGER: Final = 2**53 - 1
-"""Larger integers are strings in JSON, because many JSON parsers store numbers as doubles."""
+"""The largest integer written as a JSON number. Many parsers would round larger ones to doubles."""
 
 STILL_IN_SERVICE_MS: Final = UINT64_MAX
 """The end of the service window of a GPU that has not been retired."""

@@ -1,4 +1,4 @@
-"""Grants of access to this machine's GPUs."""
+"""Determines which lessees get access to this machine's GPUs."""
 
 from __future__ import annotations
 

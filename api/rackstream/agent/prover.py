@@ -126,7 +126,7 @@ class Prover:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def step(self) -> None:
-        """Make the attempts that are due. Raises Unavailable if the clock cannot be read."""
+        """Make the proof attempts that are due. Raises Unavailable if the clock cannot be read."""
         now = epoch_at_ms(self.clock.now_ms())
         for epoch in [epoch for epoch in self._hours if epoch < now - LATE_EPOCHS]:
             for task in self._hours.pop(epoch).deliveries:

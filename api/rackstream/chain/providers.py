@@ -45,7 +45,7 @@ PATIENCE_SECONDS = 30.0
 MAX_HEAD_AGE_SECONDS: Final = 120
 
 LAG_PAUSES = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
-"""Seconds between attempts to read a block that the nodes do not have yet."""
+"""The pauses, in seconds, between attempts to read a block that the nodes do not have yet."""
 
 _MEASURE_SECONDS: Final = 600.0
 """How often the block time is measured again. An upgrade of the chain can change it."""
@@ -97,7 +97,8 @@ class Providers:
             await node.close()
 
     def pace(self, local_seconds: float, public_seconds: float = 2.0) -> float:
-        """Pick a polling interval: longer on a public chain, whose providers bill requests."""
+        """Pick a polling interval. It is longer on a public chain, where providers bill
+        requests."""
         return public_seconds if self.is_public else local_seconds
 
     # -- the head ---------------------------------------------------------------------------------
@@ -120,7 +121,7 @@ class Providers:
 
     @property
     def head_age_seconds(self) -> float:
-        """The age of the last head that was read; NaN before the first."""
+        """The age of the most recently read chain head, or NaN if none has been read."""
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
@@ -158,7 +159,7 @@ class Providers:
         return block
 
     async def block_time(self) -> BlockTime:
-        """The chain's block time, measured over its newest blocks."""
+        """Return the time between the chain's blocks, as measured over its newest blocks."""
         if self.is_public and time.monotonic() >= self._measure_at:
             newest = self._head or await self._block("latest")
             # The genesis block's time is arbitrary.
@@ -287,7 +288,7 @@ class Providers:
         return self._usable()[0]
 
     def _usable(self) -> list[Node]:
-        """The usable nodes in order of preference: as configured, but failed ones last."""
+        """List the usable nodes in their configured order, but with the failed nodes last."""
         known = [node for node in self.nodes if not isinstance(node.failure, ChainBehind)]
         return sorted(known, key=lambda node: node.failure is not None) or list(self.nodes)
 
@@ -298,7 +299,7 @@ class Providers:
 
 
 async def _newest_block(node: Node) -> int | RackstreamError:
-    """Query a node's newest block number. An error is returned and stored in `node.failure`."""
+    """Query a node's newest block number. On failure, return the error and set `node.failure`."""
     try:
         return await node.newest_block()
     except (*_FAILURES, NodeRefused) as failure:
@@ -322,7 +323,7 @@ def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
 
 
 def tag(block: int | str) -> str:
-    """A block's number or name as a parameter of JSON-RPC."""
+    """Format a block's number or name as a JSON-RPC parameter."""
     return hex(block) if isinstance(block, int) else block
 
 

@@ -1,4 +1,4 @@
-"""EIP-1559 transactions: encoding, signing, and the reasons for which nodes reject them."""
+"""Encodes and signs EIP-1559 transactions, and classifies the reasons why nodes reject them."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ class Transaction:
         return SignedTransaction(raw, keccak256(raw), self.nonce)
 
     def request(self, sender: Address) -> dict[str, Any]:
-        """The transaction in the format of `eth_signTransaction`."""
+        """Return the transaction in the format of `eth_signTransaction`."""
         numbers = {
             "type": int.from_bytes(_TYPE, "big"),
             "chainId": self.chain_id,
@@ -144,7 +144,7 @@ class SignedTransaction:
 
 
 def sign_transaction(signer: Signer, transaction: Transaction) -> SignedTransaction:
-    """Sign a transaction. Deterministic: equal transactions have equal bytes."""
+    """Sign a transaction deterministically: the same transaction always gives the same bytes."""
     return transaction.signed(signer.sign(transaction.digest))
 
 

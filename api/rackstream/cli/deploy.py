@@ -1,4 +1,5 @@
-"""`rackstream platform deploy`. In a source checkout, edited contracts are compiled first."""
+"""Defines `rackstream platform deploy`. In a source checkout, it first compiles edited
+contracts."""
 
 from __future__ import annotations
 

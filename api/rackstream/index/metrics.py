@@ -1,4 +1,4 @@
-"""The index's metrics for Prometheus."""
+"""Defines the index's metrics for Prometheus."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ _EVENT_POSITION: Final = re.compile(r"([0-9]{1,18})-([0-9]{1,9})")
 
 @dataclass(frozen=True, slots=True)
 class ShareHolder:
-    """A holder, and its shares in the smallest unit."""
+    """A holder and its balance, which is counted in the smallest unit of a share."""
 
     account: Address
     balance: int
@@ -164,7 +164,7 @@ class IndexQueries:
     """
 
     def __init__(self, database: Database, is_open: Callable[[], bool] = lambda: True) -> None:
-        """`is_open` returns whether the database's tables are ready."""
+        """Set up the queries. `is_open` must return whether the database's tables are ready."""
         self._reader = IndexReader(database)
         self._is_open = is_open
         self._shared: IndexSnapshot | None = None

@@ -1,4 +1,4 @@
-"""The keeper's metrics for Prometheus."""
+"""Defines the keeper's metrics for Prometheus."""
 
 from __future__ import annotations
 

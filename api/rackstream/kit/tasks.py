@@ -59,7 +59,7 @@ class TaskContext:
     metrics: CollectorRegistry
 
     def gauge(self, name: str, description: str, *labels: str) -> Gauge:
-        """Export the metric `rackstream_keeper_<name>`."""
+        """Create a gauge that is exported as `rackstream_keeper_<name>`."""
         return Gauge(f"rackstream_keeper_{name}", description, labels, registry=self.metrics)
 
     async def clusters(self) -> list[ClusterId]:
@@ -67,7 +67,7 @@ class TaskContext:
         return [ClusterId(number) for number in range(1, count + 1)]
 
     async def settled(self, block: Block) -> int:
-        """The newest block whose events are safe from a reorganisation."""
+        """Return the number of the newest block whose events are safe from a reorganisation."""
         return block.number - await self.platform.client.blocks_in(SETTLED)
 
     async def simulate(self, step: Step) -> int | None:
@@ -89,7 +89,7 @@ class TaskFinder:
     """
 
     SEARCH_SECONDS: ClassVar[int] = 600
-    """The pause between two searches, by the chain's clock."""
+    """The pause between two calls of `search`, measured by the chain's clock."""
 
     LOOP: ClassVar[str] = "search"
     """The name of the loop that runs `search`. Finders that share a loop run one at a time."""

@@ -38,7 +38,7 @@ def self_made_rows(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) 
 
 
 def self_made_trace(gpus: int = 24, hours: int = 24, interval_seconds: int = 60) -> Trace:
-    """Generate a synthetic GPU trace, equal to parsing `self_made_rows`. Raises OutOfRange."""
+    """Generate the synthetic GPU trace that `self_made_rows` also describes. Raises OutOfRange."""
     series = tuple(_all_series(gpus, hours, interval_seconds))
     rows = sum(len(track.at_ms) for track in series)
     return Trace(SELF_MADE, series, rows, 0, 0, (), interval_seconds * 1_000)

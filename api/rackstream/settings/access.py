@@ -1,4 +1,4 @@
-"""Settings of `rackstream access`."""
+"""Defines the settings of `rackstream access`."""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ class AccessSettings(FinalitySettings):
     """The hook's command line. The service appends `open` or `close`, and sends JSON on stdin."""
 
     hook_timeout_s: int = Field(60, ge=1, le=3_600)
-    """Seconds after which the hook is killed. It is then run again later."""
+    """The number of seconds after which the hook is killed. A killed hook is run again later."""
 
     data_dir: Path = Path("var/access")
-    """Folder in which the service records who has access."""
+    """The folder in which the service records who has access."""
 
     poll_ms: int = Field(5_000, ge=10, le=60_000)
-    """Milliseconds between two polls of the leases."""
+    """The interval between two polls of the leases, in milliseconds."""

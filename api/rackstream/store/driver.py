@@ -1,4 +1,4 @@
-"""Direct access to psycopg, bypassing SQLAlchemy, for COPY and for large binary results."""
+"""Gives direct access to psycopg, bypassing SQLAlchemy, for COPY and for large binary results."""
 
 from __future__ import annotations
 

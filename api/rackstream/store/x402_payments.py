@@ -281,15 +281,15 @@ class ExactPaymentStore:
         return found[0] if found else None
 
     async def unfinished(self) -> list[AcceptedPayment]:
-        """Payments whose settlement was not scheduled, or whose usage is not known yet."""
+        """List the payments whose settlement is not scheduled, or whose usage is not known yet."""
         return await self._payments(_UNFINISHED)
 
     async def unsettled(self, payer: Address) -> list[AcceptedPayment]:
-        """A payer's payments that are not final."""
+        """List a payer's payments that are not final yet."""
         return await self._payments(_UNSETTLED_OF_PAYER, of_payer=address_bytes(payer))
 
     async def failed(self, payer: Address, since_ms: int) -> list[AcceptedPayment]:
-        """A payer's payments that were accepted since `since_ms` and failed."""
+        """List a payer's failed payments among those accepted since `since_ms`."""
         return await self._payments(
             _FAILED_OF_PAYER, of_payer=address_bytes(payer), since_ms=since_ms
         )
@@ -339,7 +339,7 @@ class ExactPaymentStore:
                 await connection.execute(_UPDATE, _key(payment.authorization) | values)
 
     async def open_batches(self) -> list[Batch]:
-        """The batches with a pending transaction, oldest first."""
+        """List the batches that have a pending transaction, oldest first."""
         return await self._batches(_OPEN_BATCHES)
 
     async def used_batches(self) -> list[Batch]:

@@ -96,7 +96,7 @@ class RefundStore:
         )
 
     async def open(self) -> Refund | None:
-        """The oldest refund without enough confirmations; None if there is none."""
+        """Return the oldest refund that does not have enough confirmations yet, or None."""
         found = await self._refunds(exact_refunds.c.tx_hash.is_(None))
         return found[0] if found else None
 

@@ -49,7 +49,7 @@ TIME_NAMES: Final = (
     "timestamp", "time", "datetime", "ts", "created at", "created",
     "start time", "arrival time", "arrived at", "date",
 )  # fmt: skip
-"""The names that logs and monitoring tools give the column of times."""
+"""The names that logs and monitoring tools use for their timestamp column."""
 
 DATE: Final = Column("date", ("date", "day", "datum"), is_required=False)
 """The separate date column of a table whose times have no date."""
@@ -133,7 +133,7 @@ class TimeColumn:
         return self._orders[0] if len(self._orders) == 1 else None
 
     def parse(self, text: str, row: int) -> int:
-        """Parse one time. Raises TableRefused with the row."""
+        """Parse one timestamp. Raises TableRefused, which names the row."""
         spelled = text.strip().removesuffix(" UTC").removesuffix(" GMT")
         if not _ISO.fullmatch(spelled):
             number = plain_number(spelled)

@@ -130,7 +130,7 @@ _SUBJECTS: Final[Sequence[str]] = (
 """Call arguments that must match the event, if the event has a field of the same name."""
 
 _SEARCHED_BLOCKS: Final = 2_000
-"""The most blocks searched in one request. The browser's next request continues from there."""
+"""The maximum number of blocks searched per request. The next request resumes the search."""
 _REORG_BLOCKS: Final = 12
 
 _NO_REASON: Final = "The contract gave no reason. The transaction may have had too little gas."

@@ -45,7 +45,7 @@ _MAX_FILE_BYTES = 1_000_000_000
 
 @dataclass(frozen=True, slots=True)
 class FaultyReceipt:
-    """A receipt that failed verification. `name` is its file, and `leaf` its claimed hash."""
+    """A receipt that failed verification. `name` is its file, and `leaf` is its claimed hash."""
 
     name: str
     leaf: Digest | None
@@ -98,7 +98,7 @@ class ReceiptSource:
         return parse_json(response.content, "answer")
 
     async def _get(self, url: str) -> httpx.Response:
-        """GET a URL, and retry while the gateway limits the rate. Raises HTTPError."""
+        """Fetch a URL, and retry while the gateway rate-limits the requests. Raises HTTPError."""
         for _ in range(_TRIES):
             response = await self._client.get(url)
             if response.status_code != HTTPStatus.TOO_MANY_REQUESTS:

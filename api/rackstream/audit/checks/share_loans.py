@@ -25,7 +25,7 @@ _EVENTS: Final = (
     "PriceAsked", "Sold", "PaymentDeferred", "OwedPaid",
 )  # fmt: skip
 _SALE, _REFINANCING = 2, 3
-"""Values of IShareLoans.RepaymentSource."""
+"""The values for a sale and a refinancing in the enum IShareLoans.RepaymentSource."""
 
 _START_MULTIPLE: Final = 6
 _PARALLEL: Final = 8
@@ -111,7 +111,7 @@ class ShareLoanCheck:
         return None
 
     def _step(self, loan_id: _LoanId, event: TimedEvent) -> list[Line]:
-        """Add an event to its loan, and return the values to compare."""
+        """Apply an event to its loan, and return the audit's comparisons for that event."""
         fields, now = event.event.fields, event.time
         loan = self._loans.setdefault(loan_id, _Loan())
         match event.name:

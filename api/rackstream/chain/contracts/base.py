@@ -1,4 +1,4 @@
-"""The base class of contract wrappers. It calls functions, plans transactions and reads events."""
+"""Defines the base class for wrappers that call contracts, plan transactions and read events."""
 
 from __future__ import annotations
 

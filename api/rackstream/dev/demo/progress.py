@@ -1,4 +1,4 @@
-"""Shows a long command's progress: bars in a terminal, otherwise lines."""
+"""Shows a long command's progress, as bars in a terminal and as lines of text elsewhere."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ class Financiers:
             await self._lift_lock_up()
 
     async def due_usd6(self, second: int) -> int:
-        """Return the total interest and principal that fell due up to a Unix second."""
+        """Return the total interest and principal that fell due up to the Unix time `second`."""
         return await self._chain.retry(lambda: self._facility.service_due_usd6(second))
 
     async def pay_out(self) -> None:
@@ -111,7 +111,7 @@ class Financiers:
             await self._note("Sponsor and trustee lift the lock-up, although no GPU is accepted")
 
     async def _decide(self, call: VehicleCall) -> None:
-        """Let sponsor and trustee approve a call, and let the Vehicle execute it."""
+        """Approve a call as the sponsor and as the trustee, then have the Vehicle execute it."""
         vehicle = self._vehicle
         for office in (dev_accounts.ISSUER, dev_accounts.TRUSTEE):
             signer = dev_accounts.account(office).signer

@@ -1,4 +1,4 @@
-"""The built-in scenarios of `rackstream scenario NAME`."""
+"""Defines the built-in scenarios that `rackstream scenario NAME` runs."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ _PEM: Final = re.compile(
 
 
 def entries_of(document: object) -> list[object]:
-    """The document's entries, one for each chip. Raises InvalidInput if there are none."""
+    """Return the document's entries, one for each chip. Raises InvalidInput if there are none."""
     entries = document
     if isinstance(document, dict):
         if document.get("result_code"):

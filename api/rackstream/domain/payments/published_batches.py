@@ -173,7 +173,7 @@ def receipts_root(leaves: Iterable[Digest]) -> Digest:
 
 
 def encode_start(summary: BatchSummary) -> bytes:
-    """Encode a batch's JSON up to its first leaf."""
+    """Encode the part of a batch's JSON that precedes its first leaf."""
     return json.dumps(summary.to_json()).removesuffix("}").encode() + b', "leaves": ['
 
 
@@ -190,7 +190,7 @@ def encoded_length(summary: BatchSummary) -> int:
 
 
 _ENCODED_LEAF_BYTES: Final = 68
-"""The size of a leaf in JSON, with its quotation marks."""
+"""The size of one leaf in JSON, in bytes, including its quotation marks."""
 
 ENCODED_END: Final = b"]}"
-"""The JSON after the last leaf."""
+"""The part of a batch's JSON that follows its last leaf."""

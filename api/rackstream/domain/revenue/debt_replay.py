@@ -19,16 +19,16 @@ class DebtReplay:
 
     @property
     def interest_up(self) -> int:
-        """All interest so far, paid or not."""
+        """The total interest accrued so far, whether paid or not, rounded up."""
         return -(-self._scaled_interest // INTEREST_SCALE)
 
     @property
     def owed_up(self) -> int:
-        """Principal and unpaid interest."""
+        """The outstanding principal plus the unpaid interest, rounded up."""
         return self.principal + self.interest_up - self._repaid_interest
 
     def advance(self, to: int) -> None:
-        """Accrue interest until the Unix second `to`."""
+        """Accrue interest up to the Unix time `to`."""
         self._scaled_interest += self.principal * self.rate_bps * (to - self._now)
         self._now = to
 

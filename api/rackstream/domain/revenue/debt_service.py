@@ -15,7 +15,7 @@ from typing import Final
 from rackstream.types import BPS
 
 PERIOD_SECONDS: Final = 30 * 86_400
-"""The time between two points of the table."""
+"""The length of one period in a loan's repayment table."""
 
 YEAR_SECONDS: Final = 365 * 86_400
 
@@ -42,11 +42,11 @@ class DebtService:
     table: tuple[int, ...]
 
     def scheduled_down(self, second: int) -> int:
-        """Return the most principal that may be outstanding at this Unix time, rounded down."""
+        """Return the maximum principal that may be outstanding at this Unix time, rounded down."""
         return self.lent_usd6 * self._scaled_principal(second) // (BPS * PERIOD_SECONDS)
 
     def instalments(self) -> tuple[Instalment, ...]:
-        """The amounts that fall due in each period of the table."""
+        """Return the instalment that falls due in each period of the repayment table."""
         ends = [self.starts_at + n * PERIOD_SECONDS for n in range(1, len(self.table) + 1)]
         return tuple(
             Instalment(end, self.due_up(end - PERIOD_SECONDS, end), self.scheduled_down(end))
@@ -69,7 +69,7 @@ class DebtService:
         return max(debt_usd6 + interest_up(debt_usd6, self.rate_bps, lasting) - allowed, 0)
 
     def late_seconds(self, debt_usd6: int, now: int) -> int:
-        """Compute how late the loan is. It defaults if this exceeds the grace period."""
+        """Compute the seconds overdue. The loan defaults if they exceed the grace period."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
         low, high = 0, now
@@ -126,7 +126,7 @@ def loan_to_value_up(debt_usd6: int, value_usd6: int) -> int | None:
 def hardware_value_down(
     price_usd6: int, *, accepted: int, planned: int, age_seconds: int, life_seconds: int
 ) -> int:
-    """The accepted GPUs' book value: their cost, less linear depreciation since they went live."""
+    """Compute the accepted GPUs' book value: their cost, less linear depreciation since go-live."""
     if not planned or not life_seconds:
         return 0
     remaining = max(life_seconds - max(age_seconds, 0), 0)

@@ -16,7 +16,7 @@ from rackstream.types import BPS
 
 
 def level_payments(rate_bps: int, periods: int) -> tuple[int, ...]:
-    """An annuity: principal plus interest is the same in every period."""
+    """Build the table of an annuity: principal plus interest is the same in every period."""
     growth = 1 + Fraction(rate_bps * PERIOD_SECONDS, BPS * YEAR_SECONDS)
     if growth == 1:
         return equal_parts(rate_bps, periods)
@@ -31,7 +31,7 @@ def equal_parts(_rate_bps: int, periods: int) -> tuple[int, ...]:
 
 
 def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
-    """A bullet loan: only interest is paid until the last period repays the principal."""
+    """Build the table of a bullet loan, which repays all of its principal in the last period."""
     return (*(BPS for _ in range(periods - 1)), 0)
 
 
@@ -49,4 +49,4 @@ REPAYMENTS: Final[Mapping[str, Callable[[int, int], tuple[int, ...]]]] = {
     "equal": equal_parts,
     "end": at_the_end,
 }
-"""The kinds of repayment, by the names that users give them."""
+"""The function that builds each kind of repayment table, keyed by the name that users type."""

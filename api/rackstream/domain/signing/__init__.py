@@ -1,1 +1,1 @@
-"""Hashes, Merkle trees, EIP-712 messages, signatures and their JSON encoding."""
+"""Implements hashes, Merkle trees, EIP-712 messages and signatures, with their JSON encoding."""

@@ -24,7 +24,7 @@ _DOMAIN_FIELDS = (
 
 
 def word(value: int) -> bytes:
-    """An unsigned integer as one ABI word."""
+    """Encode an unsigned integer as one ABI word."""
     return value.to_bytes(32, "big")
 
 
@@ -52,7 +52,7 @@ class Eip712Domain:
         )
 
     def digest(self, struct_hash: Digest) -> Digest:
-        """The digest to sign for a struct with this hash."""
+        """Compute the digest that must be signed for a struct with this hash."""
         return keccak256(b"\x19\x01" + self.separator + struct_hash)
 
 
@@ -71,7 +71,7 @@ class TypedMessage:
 
     @property
     def struct_hash(self) -> Digest:
-        """The hash of the struct without its domain."""
+        """Hash the struct without its domain."""
         words = [
             value
             if isinstance(value, bytes)
@@ -87,7 +87,7 @@ class TypedMessage:
         return self.domain.digest(self.struct_hash)
 
     def typed_data(self) -> dict[str, Any]:
-        """The message in the format of `eth_signTypedData`."""
+        """Return the message in the format of `eth_signTypedData`."""
         domain = self.domain
         return {
             "types": {
@@ -118,12 +118,12 @@ def _listed(fields: tuple[tuple[str, str], ...]) -> list[Mapping[str, str]]:
 
 
 def agent_domain(chain_id: int, metrics_oracle: Address) -> Eip712Domain:
-    """The domain of the sample batches that agents sign."""
+    """Return the EIP-712 domain in which agents sign their sample batches."""
     return Eip712Domain("Rackstream Agent", "1", chain_id, metrics_oracle)
 
 
 def oracle_domain(chain_id: int, metrics_oracle: Address) -> Eip712Domain:
-    """The domain in which reporters sign reports. It must match the MetricsOracle contract's."""
+    """Return the domain in which reporters sign reports. It must match MetricsOracle's domain."""
     return Eip712Domain("Rackstream MetricsOracle", "1", chain_id, metrics_oracle)
 
 

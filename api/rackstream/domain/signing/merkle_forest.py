@@ -55,7 +55,7 @@ def _pairs(left: NDArray[np.uint64], right: NDArray[np.uint64]) -> NDArray[np.ui
 
 
 def _sorted(hashes: NDArray[np.void]) -> NDArray[np.void]:
-    """Sort each row of hashes ascending. Comparing the first eight bytes nearly always suffices."""
+    """Sort each row of hashes in ascending order. The first eight bytes nearly always decide it."""
     rows, size = hashes.shape
     heads = hashes.view(">u8")[:, ::4].astype(np.uint64)
     order = np.argsort(heads) + np.arange(0, rows * size, size)[:, None]

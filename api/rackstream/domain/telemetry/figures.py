@@ -117,19 +117,19 @@ class Measured(NamedTuple):
     """Unrounded sums of GPU time and energy over a time window. Adjacent windows can be added."""
 
     contracted_ms: int
-    """GPU-milliseconds in service."""
+    """The time in service, in GPU-milliseconds."""
     available_ms: int
-    """GPU-milliseconds covered by a healthy sample."""
+    """The time that healthy samples cover, in GPU-milliseconds."""
     busy_bps_ms: int
-    """GPU-milliseconds × basis points busy."""
+    """The busy time, in GPU-milliseconds multiplied by the utilisation in basis points."""
     billable_bps_ms: int
-    """GPU-milliseconds × basis points busy for customers."""
+    """The busy time that was spent on customers' work, in the same unit as `busy_bps_ms`."""
     energy_mj: int
-    """Millijoules, not capped."""
+    """The energy in millijoules, before any cap is applied."""
 
 
 def total(sums: Iterable[Measured]) -> Measured:
-    """Add up the sums of adjacent windows, or of different GPUs."""
+    """Add up the measurements of adjacent time windows, or of different GPUs."""
     return Measured(*map(sum, zip(Measured(0, 0, 0, 0, 0), *sums, strict=True)))
 
 

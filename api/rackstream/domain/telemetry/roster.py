@@ -57,7 +57,7 @@ class Roster:
 
     @property
     def shards(self) -> list[int]:
-        """The shards that have GPUs, ascending."""
+        """The numbers of the shards that have GPUs, in ascending order."""
         starts = self._shard_starts
         return [shard for shard in range(SHARDS) if starts[shard] < starts[shard + 1]]
 
@@ -84,7 +84,7 @@ class Roster:
         return None if at < 0 else RosterRow._make(_ROW.unpack_from(self.packed, at - _AGENT_BYTES))
 
     def agents(self, start_ms: int, end_ms: int) -> frozenset[bytes]:
-        """The agents of GPUs in service at any time in [start_ms, end_ms)."""
+        """Return the agents whose GPUs are in service at any time in [start_ms, end_ms)."""
         return frozenset(
             agent
             for agent, _, from_ms, until_ms, _ in _ROW.iter_unpack(self.packed)

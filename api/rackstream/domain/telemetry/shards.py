@@ -80,7 +80,7 @@ def split_roots(roots: bytes) -> list[Digest]:
 
 
 def parse_shard_roots(value: object) -> dict[int, Digest]:
-    """Parse `{"17": "0x…", …}`; the shards are ascending. Raises subclasses of InvalidInput."""
+    """Parse `{"17": "0x…", …}`, and sort the result by shard. Raises subclasses of InvalidInput."""
     value = parse_object(value, "shardRoots")
     return dict(
         sorted(

@@ -1,4 +1,4 @@
-"""Plans opening an auction, bidding, closing it, and withdrawing bids."""
+"""Plans the transactions that open and close an auction, and that place and withdraw bids."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _ENFORCED: Final = "Once no loan is in default, anybody can end the auction with
 
 
 class BidRefused(Conflict):
-    """The auction is not at the stage that the action needs."""
+    """The action is not allowed at the auction's current stage."""
 
     code = "bid-refused"
 
@@ -140,7 +140,7 @@ def ending(sale: Sale, now: int) -> Step | None:
 
 
 async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder: Address) -> Plan:
-    """Plan the refund of a bidder's outbid and expired bids. Raises NotFound."""
+    """Plan to refund a bidder's bids that were outbid or have expired. Raises NotFound."""
     sale, _ = await read_sale(platform, cluster_id)
     if bidder not in sale.refundable_usd6:
         return Plan(note=f"{bidder} has no outbid money to withdraw.")

@@ -252,7 +252,7 @@ def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
 def _require_within_offer(
     posted: PostedLeaseOffer, gpus: int, hours: range, lessee: Address, now: int
 ) -> None:
-    """Raise LeaseRefused unless the offer's terms allow this lease at the Unix second `now`."""
+    """Raise LeaseRefused unless the offer's terms allow this lease at the Unix time `now`."""
     offer, first = posted.offer, posted.first_epoch(now)
     if not posted.gpus_left:
         raise LeaseRefused("the offer is rented out or cancelled")

@@ -1,4 +1,4 @@
-"""Notices about a cluster's trustee and transfer agent, who together can move shares."""
+"""Builds notices about a cluster's trustee and transfer agent, who together can move shares."""
 
 from __future__ import annotations
 

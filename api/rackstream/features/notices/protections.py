@@ -41,7 +41,7 @@ class Protection:
     text: str
 
     def term(self, cluster_id: int) -> str:
-        """Format the result as a plan's term. `Review` groups terms by their first word."""
+        """Format the result as one of a plan's terms. `Review` groups terms by first word."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 

@@ -1,1 +1,1 @@
-"""The expected return of a cluster's shares, and the sources of its income."""
+"""Shows the expected return of a cluster's shares, and the sources of the cluster's income."""

@@ -1,1 +1,1 @@
-"""Payments for inference."""
+"""Handles payments for inference."""

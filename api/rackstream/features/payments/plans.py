@@ -24,7 +24,7 @@ from rackstream.formatting import duration, price, utc
 from rackstream.types import ZERO_DIGEST, Address
 
 _STATED: Final = {"files", "revision", "licence", "trainingData", "evaluations"}
-"""The fields of a statement that the owner writes."""
+"""The fields that a model's owner may write in a statement about the model."""
 
 
 async def deposit(

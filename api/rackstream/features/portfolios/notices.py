@@ -61,7 +61,7 @@ class WalletNotices:
         self._orders = OpenOrderReader(accounts.platform)
 
     async def read(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
-        """All notices of an account, the most urgent first."""
+        """Read all notices for an account, the most urgent first."""
         block, owner = account.block, account.owner
         by_stake, freezes, orders, attestation = await asyncio.gather(
             self._by_stake(reading, account),
@@ -119,7 +119,7 @@ class WalletNotices:
         ]
 
     async def _open_offers(self, account: AccountReading) -> dict[ClusterId, list[_Offer]]:
-        """The account's offers to buy shares or to lend against them, by cluster."""
+        """Return the account's offers to buy shares or to lend against them, by cluster."""
         block, owner = account.block, account.owner
         trades = await self._accounts.trades.book(block)
         loans = await self._accounts.share_loans.book(block)

@@ -25,7 +25,7 @@ GRID_PAYMENT: Final = "curtailment"
 
 @dataclass(frozen=True, slots=True)
 class PricedHour:
-    """One hour's energy, including cooling. The cluster pays `tariff`; the operator, `price`."""
+    """One hour's energy, with cooling. The cluster pays `tariff`, and the operator pays `price`."""
 
     epoch: int
     kwh: Fraction
@@ -59,13 +59,13 @@ class PowerBill:
 
     @property
     def rebate_usd6(self) -> int:
-        """The cluster's overpayment, which the operator owes it. Negative if it paid too little."""
+        """The overpayment that the operator owes the cluster. Negative if the cluster underpaid."""
         return self.charged_up_usd6 - self.cost_down_usd6
 
 
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """An operator's payment to its cluster for these hours."""
+    """An operator's payment to its cluster for the hours in `epochs`."""
 
     epochs: range
     usd6: int
@@ -81,7 +81,7 @@ def kilowatt_hours(kwh: Fraction) -> str:
 
 
 def kwh_with_cooling(energy_wh: int, spec: ClusterSpec) -> Fraction:
-    """The energy that the building draws when the GPUs draw `energy_wh`."""
+    """Return the kWh that the building draws, including cooling, when the GPUs draw `energy_wh`."""
     return Fraction(energy_wh * spec.pue_bps, 1_000 * BPS)
 
 
@@ -142,7 +142,7 @@ async def read_curtailments(platform: Platform, cluster_id: int) -> list[Curtail
 
 
 async def announced_at(platform: Platform, cluster_id: int, first_epoch: int) -> Curtailment:
-    """The curtailment that begins with this hour. Raises NotFound."""
+    """Find the announced curtailment that begins at `first_epoch`. Raises NotFound."""
     for curtailment in await read_curtailments(platform, cluster_id):
         if curtailment.epochs.start == first_epoch:
             return curtailment

@@ -1,4 +1,4 @@
-"""The typed wrapper of the ShareLoans contract."""
+"""Defines the typed wrapper for the ShareLoans contract."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class LoanOffer(NamedTuple):
 
     @property
     def reserved_for(self) -> Address | None:
-        """The only account that may borrow; None for any holder."""
+        """The only account that may borrow, or None if any holder may borrow."""
         return None if self.taker == ZERO_ADDRESS else self.taker
 
     @property
@@ -55,7 +55,7 @@ class ShareLoanId(NamedTuple):
 
 
 class StoredShareLoan(NamedTuple):
-    """A loan as stored on chain (IShareLoans.ShareLoan). All zero while nothing is owed."""
+    """A loan as stored on chain (IShareLoans.ShareLoan). All fields are zero if nothing is owed."""
 
     lender: Address
     rate_bps: int
@@ -96,6 +96,6 @@ class ShareLoans(Contract):
         return Address(await self.read("walletOf", *loan, block=block))
 
     async def holder_of(self, loan: ShareLoanId, *, block: At = "latest") -> Address | None:
-        """The borrower's current wallet; None while that wallet is fully frozen or blocked."""
+        """Return the borrower's current wallet, or None while it is fully frozen or blocked."""
         holder = await self.read("holderOf", *loan, block=block)
         return None if holder == ZERO_ADDRESS else Address(holder)

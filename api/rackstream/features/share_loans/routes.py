@@ -1,4 +1,4 @@
-"""Pages, wallet routes and REST routes of loans against shares."""
+"""Defines the pages, wallet routes and REST routes for loans against shares."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
 
 @routes.page("/cluster/{cluster_id}/share-loans/{address}")
 async def loan_page(request: Request, cluster_id: str, address: str) -> Response:
-    """A borrower's newest loan in a cluster, and what each party can do now."""
+    """Show a borrower's newest loan in a cluster, and what each party can do now."""
     borrower = parse_address(address, "address")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
@@ -129,7 +129,7 @@ async def loan_page(request: Request, cluster_id: str, address: str) -> Response
 
 @routes.page("/portfolio/{address}/share-loans")
 async def account_page(request: Request, address: str) -> Response:
-    """An account's loans as borrower and as lender, and its open offers of loans."""
+    """Show an account's loans as borrower and as lender, and its open loan offers."""
     owner = parse_address(address, "address")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
@@ -186,7 +186,7 @@ async def get_cancel_offer(request: Request, offer: str = "") -> Response:
 async def get_borrow(
     request: Request, offer: str = "", dollars: str = "", shares: str = ""
 ) -> Response:
-    """Borrow from an offer. `shares` is the collateral; the default is the minimum required."""
+    """Plan to borrow from an offer. `shares` is the collateral, by default the minimum required."""
     with typed():
         amount = parse_dollars(dollars, "The amount")
         units = parse_shares(shares, "The number of shares") if shares.strip() else None
@@ -198,7 +198,7 @@ async def get_borrow(
 
 @routes.wallet("/share-loan/repay")
 async def get_repay(request: Request, dollars: str = "") -> Response:
-    """Repay `dollars` of a loan; by default, all of it."""
+    """Plan to repay `dollars` of a loan, or the whole debt if `dollars` is empty."""
     with typed():
         amount = parse_dollars(dollars, "The amount") if dollars.strip() else None
     context, loan = await _loan(request)
@@ -308,7 +308,7 @@ async def get_share_loan(
     before: BeforeQuery = UINT32_MAX,
     limit: LimitQuery = 50,
 ) -> ShareLoanAnswer:
-    """The newest loan of the borrower `address`, and a page of its events."""
+    """Returns the newest loan of the borrower `address`, and a page of the loan's events."""
     borrower = parse_address(address, "address")
     reading = await site_of(request).get(ChainReader).latest()
     loan = ShareLoanId(reading.known(cluster_id), borrower)

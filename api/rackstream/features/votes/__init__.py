@@ -1,1 +1,1 @@
-"""The holders’ votes: delegations, proposals, and their results."""
+"""Handles the holders’ votes: delegations, proposals, and their results."""

@@ -42,7 +42,7 @@ from rackstream.formatting import shares, utc
 from rackstream.types import Address
 
 _DELEGATION_SECONDS: Final = 30
-"""The longest wait for the block in which a new delegation takes effect."""
+"""The maximum time to wait for the block in which a new delegation takes effect."""
 
 _PROCEDURE: Final = (
     "Holders have 3 days to delegate, then 7 days to vote. The proposal needs more votes for than"
@@ -63,7 +63,7 @@ class VoteRefused(Conflict):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The holders' consent, or objection, to a call of the Vehicle."""
+    """The holders' consent or objection to a call that the Vehicle would execute."""
 
     call: VehicleCall
     agrees: bool = True

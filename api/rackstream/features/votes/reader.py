@@ -33,7 +33,7 @@ QUORUM_BPS: Final = 2_000
 HolderGovernor.QUORUM_BPS."""
 
 EXECUTION_SECONDS: Final = 14 * SECONDS_A_DAY
-"""The time to execute an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
+"""The time allowed for executing an accepted proposal. Mirrors HolderGovernor.EXECUTION_SECONDS."""
 
 MAX_PAST: Final = 20
 """The maximum number of finished proposals to read. The newest are read."""
@@ -126,7 +126,7 @@ class DueObjection:
 
 @dataclass(frozen=True, slots=True)
 class Votes:
-    """A cluster's proposals, the newest first, and the calls that wait for consents."""
+    """A cluster's proposals, newest first, and the contract calls that are waiting for consent."""
 
     seat: Seat
     proposals: Sequence[Proposal]
@@ -146,7 +146,7 @@ class Votes:
                 yield DueObjection(self.seat.cluster_id, call, None)
 
     def find(self, prefix: str) -> Proposal:
-        """The proposal whose id begins with these digits. Raises NotFound."""
+        """Find the proposal whose id begins with `prefix`. Raises NotFound."""
         digits = f"0x{prefix.lower().removeprefix('0x')}"
         found = [proposal for proposal in self.proposals if proposal.hex_id.startswith(digits)]
         if len(found) != 1:
@@ -231,7 +231,7 @@ class VoteReader:
 
     @cached()
     async def votes(self, cluster_id: ClusterId, block: Block) -> Votes | None:
-        """A cluster's proposals and pending calls; None if the holders have no vote."""
+        """Read a cluster's proposals and pending calls. Returns None if its holders cannot vote."""
         seat = await self.seat(cluster_id, block.number)
         if seat is None:
             return None
@@ -356,7 +356,7 @@ async def read_voter(votes: Votes, account: Address, block: int) -> Voter:
 
 
 async def read_votes(platform: Platform, cluster_id: int) -> tuple[Votes, Block]:
-    """A cluster's proposals at the newest block. Raises UnknownCluster, NoVote."""
+    """Read a cluster's proposals at the newest block. Raises UnknownCluster or NoVote."""
     await platform.cluster(cluster_id)
     block = await platform.client.block()
     votes = await VoteReader(platform).votes(ClusterId(cluster_id), block)

@@ -1,4 +1,4 @@
-"""The credentials in a request's headers: an API key, or a token for receipts."""
+"""Reads the credentials in a request's headers: an API key, or a token for reading receipts."""
 
 from __future__ import annotations
 

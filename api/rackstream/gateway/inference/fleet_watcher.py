@@ -32,7 +32,7 @@ class FleetWatcher:
         self._version = self._read_version()
 
     async def run(self) -> None:
-        """Watch the file until cancelled. Raises Unavailable; the next run tries again."""
+        """Watch the fleet file until cancelled. After Unavailable, call this again to retry."""
         while True:
             await asyncio.sleep(_POLL_SECONDS)
             version = self._read_version()

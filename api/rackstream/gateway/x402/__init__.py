@@ -1,1 +1,1 @@
-"""Payment by x402's scheme `exact`."""
+"""Accepts payments through the `exact` scheme of the x402 protocol."""

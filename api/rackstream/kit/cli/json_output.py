@@ -1,4 +1,4 @@
-"""Converts values for `--json`."""
+"""Converts values to the JSON that commands print with `--json`."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ class _FittingTable(Table):
 
 
 def standard_output(*, colour: bool = True) -> Console:
-    """A console for standard output. It uses a fixed width for files and pipes."""
+    """Create a console for standard output. It uses a fixed width for files and pipes."""
     terminal = Console()
     width = terminal.width if terminal.is_terminal else PIPE_COLUMNS
     if not colour:

@@ -1,1 +1,1 @@
-"""The reporter's HTTP API."""
+"""Implements the reporter's HTTP API."""

@@ -1,4 +1,4 @@
-"""Endpoints that serve an epoch's shards to peers and auditors. Callers verify every response."""
+"""Serves an epoch's shards over HTTP to peers and auditors, who verify every response."""
 
 from __future__ import annotations
 

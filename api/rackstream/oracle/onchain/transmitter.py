@@ -54,7 +54,7 @@ class Transmitter:
         self._is_idle = False
 
     def on_block(self) -> None:
-        """Run the next iteration now, if a report or transaction waits for a block."""
+        """Run the next iteration now if a report or a transaction is waiting for a new block."""
         if not self._is_idle:
             self._wake.set()
 
@@ -79,7 +79,7 @@ class Transmitter:
                 await asyncio.wait_for(self._wake.wait(), timeout=max(poll_seconds, 1.0))
 
     async def run_once(self) -> None:
-        """Take one step to post the oldest due report, or else to finalize figures."""
+        """Take one step towards posting the oldest due report. If none is due, finalize figures."""
         self._is_idle = False
         await self.sender.record_outcomes()
         unsettled = await self.agreements.unsettled()

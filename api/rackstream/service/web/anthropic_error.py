@@ -23,7 +23,7 @@ _TYPES: Final = {
 
 
 def anthropic_status(status: int) -> int:
-    """Map a status to Anthropic's, which is 400 for every invalid request."""
+    """Map an HTTP status to the one that Anthropic's API uses: 422 becomes 400."""
     return 400 if status == 422 else status
 
 

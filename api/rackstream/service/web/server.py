@@ -37,7 +37,7 @@ _IDLE_PART: Final = 5 / 6
 connections much sooner, so they rarely send a request just as the server closes one."""
 
 CLOSED: Final = "rackstream_closed"
-"""The ASGI scope's key for a future that completes when the connection closes."""
+"""The key in the ASGI scope that holds a future, which completes when the connection closes."""
 
 UPGRADE: Final = "rackstream_upgrade"
 """The ASGI scope of an upgrade request has an async function under this key. Call it with a
@@ -95,7 +95,7 @@ class _JoinedWrites:
 
 
 class _TimedProtocol(HttpToolsProtocol):
-    """HTTP protocol with time limits. A subclass sets `patience_seconds`."""
+    """An HTTP protocol with timeouts. A subclass must set `patience_seconds`."""
 
     patience_seconds: float
 

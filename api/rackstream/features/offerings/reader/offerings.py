@@ -74,7 +74,7 @@ class OfferingReading:
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionReading:
-    """An account's subscription. A refund would pay `refundable_usd6` now."""
+    """An account's subscription. `refundable_usd6` is the amount that a refund would pay now."""
 
     cluster_id: ClusterId
     subscription: Subscription
@@ -224,7 +224,7 @@ class OfferingReader:
         return SubscriptionReading(cluster_id, subscription, refundable)
 
     async def subscribers(self, cluster_id: ClusterId, block: int) -> list[Address]:
-        """The accounts that ever subscribed, in the order in which they first did."""
+        """List all accounts that have ever subscribed, in the order of their first subscription."""
         if self._subscriptions is None:
             return []
         events = await self._subscriptions.until(block)
@@ -269,7 +269,7 @@ class OfferingCache:
         return await self.reader.offered(reading.block.number)
 
     async def offering(self, reading: BlockReader, cluster_id: int) -> OfferingReading | None:
-        """A cluster's offering; None if it has none. Raises UnknownCluster."""
+        """Return a cluster's offering, or None if it has none. Raises UnknownCluster."""
         return await self.at(reading.block, reading.known(cluster_id))
 
     async def offerings(

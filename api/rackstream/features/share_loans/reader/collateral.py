@@ -1,4 +1,4 @@
-"""The loans in which an account still has debt, shares or money."""
+"""Reads the loans against shares in which an account still has debt, shares or money."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`rackstream share`."""
+"""Defines the command `rackstream share`."""
 
 from __future__ import annotations
 

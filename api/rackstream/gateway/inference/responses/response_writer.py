@@ -164,7 +164,7 @@ class ResponseWriter:
 
 
 def _usage(usage: Usage, claimed: Mapping[str, Any]) -> Fields:
-    """The charged usage, with the details that the server reports."""
+    """Format the charged usage, and add the reasoning tokens that the server reports."""
     details = claimed.get("completion_tokens_details")
     count = details.get("reasoning_tokens") if isinstance(details, dict) else None
     count = count or claimed.get("reasoning_tokens")  # SGLang has it here.
