@@ -87,7 +87,7 @@ def refuse(mistake: InvalidInput) -> NoReturn:
 
 
 def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
-    """A file in UTF-8, UTF-16 or UTF-32, with `\\n` as line ending. Raises Malformed."""
+    """Read a UTF-8, UTF-16 or UTF-32 file, and normalise its line endings. Raises Malformed."""
     with _opened(path) as file:
         content = file.read(max_bytes + 1)
     if len(content) > max_bytes:
@@ -103,14 +103,14 @@ def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
 
 
 def read_json(path: Path, max_bytes: int = MAX_BYTES, on_mistake: OnMistake = refuse) -> Any:
-    """The value in a JSON file. Raises InvalidInput."""
+    """Parse a JSON file. Raises InvalidInput."""
     return _parse(path, read_text(path, max_bytes), "JSON", float, on_mistake)
 
 
 def read_table(
     path: Path, max_bytes: int = MAX_BYTES, parse_float: Callable[[str], Any] = float
 ) -> dict[str, Any]:
-    """The fields of a JSON or TOML file. Raises InvalidInput."""
+    """Parse a JSON or TOML file into a dictionary. Raises InvalidInput."""
     text = read_text(path, max_bytes)
     is_json = text.lstrip().startswith("{") or path.suffix.lower() == ".json"
     table = _parse(path, text, "JSON" if is_json else "TOML", parse_float, refuse)
@@ -120,7 +120,7 @@ def read_table(
 
 
 def sha256_of(path: Path) -> bytes:
-    """The digest of a document of any size. Raises Malformed."""
+    """Compute the SHA-256 digest of a file of any size. Raises Malformed."""
     with _opened(path) as file:
         return hashlib.file_digest(file, "sha256").digest()
 
@@ -128,7 +128,7 @@ def sha256_of(path: Path) -> bytes:
 def check_keys(
     keys: Iterable[str], known: Collection[str], where: str, on_mistake: OnMistake = refuse
 ) -> None:
-    """Report each key that is not `known`, with the key that was probably meant."""
+    """Report each key that is not in `known`, and suggest the key that was probably meant."""
     by_lower_case = {key.lower(): key for key in known}
     for key in keys:
         if key not in known:

@@ -1,4 +1,7 @@
-"""The admission service's routes. `rackstream web` forwards visitors' requests to `/v1/public`."""
+"""Defines the admission service's routes.
+
+`rackstream web` forwards visitors' requests to `/v1/public`.
+"""
 
 from __future__ import annotations
 
@@ -112,7 +115,7 @@ operations = APIRouter(tags=["operations"])
 
 
 def create_app(service: Admissions, token: str) -> FastAPI:
-    """Create the service's web application. `token` authorises the KYC provider."""
+    """Create the service's web application. The KYC provider authenticates with `token`."""
     app = make_app(
         title="Rackstream admissions",
         summary="Lets a KYC provider decide investors' applications.",

@@ -61,7 +61,7 @@ _SLOW_FACTOR = 10
 
 
 class Verdict(Enum):
-    """The action to take on a batch after an answer; see the module's table."""
+    """The action to take on a batch after a reporter's answer. See the module's table."""
 
     DONE = auto()
     NOT_NEEDED = auto()
@@ -122,7 +122,7 @@ def _problem(body: bytes) -> Mapping[str, object]:
 
 
 def _unregistered(problem: Mapping[str, object]) -> GpuId | None:
-    """The GPU that is not registered for the agent, if that is the problem."""
+    """Return the GPU that a reporter rejected as not registered for this agent, or None."""
     value = problem.get("value")
     if problem.get("code") == WrongAgent.code and isinstance(value, dict):
         value = value.get("gpu")
@@ -152,7 +152,7 @@ class Sender:
         self._new_batch = {reporter: asyncio.Event() for reporter in self.reporters}
 
     def wake(self) -> None:
-        """Send now: there is a new batch in the outbox."""
+        """Start sending at once, because the outbox has a new batch."""
         for event in self._new_batch.values():
             event.set()
 
@@ -269,7 +269,7 @@ class Sender:
             )
 
     def _wait_seconds(self, verdict: Verdict, tries: int) -> float:
-        """Exponential backoff up to `retry_max_s`, randomly reduced by up to a half."""
+        """Return an exponential backoff of at most `retry_max_s`, randomly cut by up to half."""
         first = FIRST_WAIT_SECONDS * (_SLOW_FACTOR if verdict is Verdict.LATER else 1)
         longest = min(first * 2.0 ** min(tries - 1, 20), self.retry_max_s)
         return longest * random.uniform(0.5, 1.0)  # noqa: S311 - spreads retries, nothing secret

@@ -149,7 +149,7 @@ def receipt_domain(deployment: Deployment) -> Eip712Domain:
 
 
 def _stopped(section: Section, error: RackstreamError) -> Finding:
-    """The finding that the rest of a section could not be checked."""
+    """Build a finding which says that the rest of a section could not be checked."""
     return Finding(
         section,
         "the rest of this section",

@@ -149,15 +149,15 @@ class ChainClient(Providers):
         return await self._block(earlier.number) == earlier
 
     async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
-        """The code at an address; empty if it is not a contract."""
+        """Read the code at an address; empty if it is not a contract."""
         return await self._read_state(at, "eth_getCode", address, hex_bytes)
 
     async def balance_of(self, address: Address) -> int:
-        """An account's balance of the chain's native currency, in wei."""
+        """Read an account's balance of the chain's native currency, in wei."""
         return await self._read_state("latest", "eth_getBalance", address, integer)
 
     async def nonce_of(self, address: Address, at: int | str = "latest") -> int:
-        """An account's next nonce; `at="pending"` includes the transactions in the pool."""
+        """Read an account's next nonce. `at="pending"` counts its pending transactions too."""
         nonce = await self._read_state(at, "eth_getTransactionCount", address, integer)
         if at == "pending" and self._is_pinned(at):
             return max(nonce, await self._read("eth_getTransactionCount", [address, at], integer))
@@ -191,7 +191,7 @@ class ChainClient(Providers):
         return await self._read_state(block, "eth_call", {"data": to_hex(code)}, hex_bytes)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
-        """The gas that a transaction would use now. Raises ContractReverted if it would revert."""
+        """Estimate a transaction's gas now. Raises ContractReverted if it would revert."""
         return await self.estimate(_call_fields(to, data, sender))
 
     async def estimate(self, transaction: Mapping[str, str]) -> int:
@@ -211,7 +211,7 @@ class ChainClient(Providers):
         from_block: int,
         to_block: int | str = "latest",
     ) -> list[Log]:
-        """The events of these addresses with matching topics (None matches any), oldest first."""
+        """Fetch these addresses' matching events, oldest first. A topic of None matches all."""
         if isinstance(to_block, str):
             to_block = (await self.block(to_block)).number
         found = self.past_logs(

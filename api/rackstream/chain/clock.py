@@ -63,7 +63,7 @@ class ChainClock:
             return self._time
 
     def now_ms(self) -> int:
-        """Unix milliseconds; blocks are timed in whole seconds."""
+        """Return the time in Unix milliseconds. Its resolution is one second, as in blocks."""
         return self.now() * 1_000
 
     def close(self) -> None:

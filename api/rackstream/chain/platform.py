@@ -1,4 +1,4 @@
-"""A deployment on a connected chain: the starting point of every reader and planner."""
+"""Connects a deployment to its chain. Every reader and planner starts from this connection."""
 
 from __future__ import annotations
 
@@ -88,15 +88,15 @@ class Platform:
         return Contract(self.client, address or self.deployment.address_of(name), name)
 
     def get(self, wrapper: type[_Wrapper]) -> _Wrapper:
-        """A recorded contract with its typed wrapper."""
+        """Return a contract from the deployment record, as an instance of the class `wrapper`."""
         return wrapper(self.client, self.deployment.address_of(wrapper.ABI))
 
     def find(self, wrapper: type[_Wrapper]) -> _Wrapper | None:
-        """A recorded contract with its typed wrapper, or None if the deployment lacks it."""
+        """Like `get`, but return None if the deployment lacks the contract."""
         return self.get(wrapper) if self.deployment.find(wrapper.ABI) else None
 
     def block_of(self, name: str) -> int:
-        """The block in which a contract was created; its events begin there."""
+        """Return the block in which a contract was created. It has no earlier events."""
         return self.deployment.record_of(name).block
 
     @property
@@ -133,13 +133,13 @@ class Platform:
         return await self.waterfall.pays_available_only(0) is None
 
     async def cluster(self, cluster_id: int) -> Cluster:
-        """A cluster in the registry. Raises UnknownCluster."""
+        """Read a cluster from the registry. Raises UnknownCluster."""
         if not 1 <= cluster_id <= await self.registry.cluster_count():
             raise UnknownCluster(cluster_id)
         return await self.registry.cluster(cluster_id)
 
     async def share(self, cluster_id: int) -> ClusterShare:
-        """A cluster's share. Raises UnknownCluster, or NotFound if it has none yet."""
+        """Return a cluster's share token. Raises UnknownCluster, or NotFound if it has none yet."""
         address = (await self.cluster(cluster_id)).share
         if address is None:
             raise NotFound(

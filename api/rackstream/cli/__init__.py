@@ -1,1 +1,1 @@
-"""The command `rackstream`: its command groups, the older command names, and the console."""
+"""Defines the command `rackstream`, with its command groups, older command names and console."""

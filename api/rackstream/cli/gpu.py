@@ -1,4 +1,4 @@
-"""`rackstream gpu`: checks the reports that GPUs sign. It needs no chain."""
+"""Defines `rackstream gpu`, which checks the reports that GPUs sign. It needs no chain."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from rackstream.kit.cli.options import InputFile, json_option
 gpu = Noun("gpu", "Check that GPUs exist, by the reports that their chips sign.")
 
 _MAX_FILE_BYTES: Final = 256_000_000
-"""The file size limit, enough for about 20,000 chips."""
+"""The maximum size of a file, in bytes. It is enough for about 20,000 chips."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Verdict:
-    """The result for one entry. A refused entry has a `reason`."""
+    """The result of checking one GPU's report. `reason` is set if the report was refused."""
 
     number: int
     family: str | None = None

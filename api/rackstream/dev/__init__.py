@@ -1,1 +1,1 @@
-"""Tools to try Rackstream on one machine: the local system, the demo and scenarios."""
+"""Runs Rackstream on one machine for trials: the local system, the demo and scenarios."""

@@ -1,4 +1,4 @@
-"""The endpoints for receipts, and for the batches that commit to them on chain."""
+"""Defines the endpoints for receipts, and for the receipt batches that are committed on chain."""
 
 from __future__ import annotations
 

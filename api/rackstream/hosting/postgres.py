@@ -1,4 +1,4 @@
-"""The embedded PostgreSQL as a supervised service, and the databases in it."""
+"""Runs the embedded PostgreSQL server as a supervised service, and manages its databases."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class Postgres:
         started.result()
 
     def url(self, database: str) -> str:
-        """The SQLAlchemy URL of a database, which is created if it does not exist."""
+        """Return a database's SQLAlchemy URL. Create the database if it does not exist."""
         return self._server.url(database)
 
     @property

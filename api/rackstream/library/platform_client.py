@@ -1,4 +1,4 @@
-"""The library's methods for investors and lenders. Each one runs the matching CLI command."""
+"""Defines the library's methods for investors and lenders. Each runs the matching CLI command."""
 
 from __future__ import annotations
 
@@ -39,7 +39,8 @@ if TYPE_CHECKING:
     from web3.contract import Contract
 
 Amount = int | str | Decimal | float
-"""Dollars or shares, with at most six decimals: `500`, `"1,234.50"`, `Decimal("0.55")`."""
+"""An amount of dollars or shares, with up to six decimals: `500`, `"1,234.50"`,
+`Decimal("0.55")`."""
 
 ClusterName = int | str
 """A cluster's id, or the symbol of its share."""
@@ -97,15 +98,15 @@ class PlatformClient:
     # -- clusters ----------------------------------------------------------------------------------
 
     def clusters(self) -> Rows[results.Cluster]:
-        """All clusters: hardware, status and notices, price and return, uptime."""
+        """List all clusters, with their hardware, status, notices, price, return and uptime."""
         return Rows(results.Cluster, self._runner.read(clusters.list_clusters).rows("clusters"))
 
     def cluster(self, cluster_id: ClusterName) -> results.ClusterDetails:
-        """One cluster: its specification, its payers, and where its income went."""
+        """Read a cluster's specification, its payers, and where its income went."""
         return results.ClusterDetails.read(self._read(clusters.view_cluster, cluster_id))
 
     def uptime(self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN) -> results.Uptime:
-        """The oracle's figures: availability, paid time and energy, in total and by the hour."""
+        """Read a cluster's availability, paid time and energy, in total and by the hour."""
         return results.Uptime.read(self._read(income.uptime, cluster_id, hours=hours))
 
     def outlook(self, cluster_id: ClusterName, **own: object) -> results.Outlook:
@@ -117,45 +118,45 @@ class PlatformClient:
         return results.Outlook.read(self._read(show_outlook, cluster_id, **own))
 
     def offers(self, cluster_id: ClusterName) -> Rows[ListedShareOffer]:
-        """Open offers to sell or buy a cluster's shares, the best price first."""
+        """List the open offers to sell or buy a cluster's shares, the best price first."""
         found = self._runner.read(trades.list_market, cluster_id=cluster_id, with_trades=False)
         return Rows(ListedShareOffer, found.rows("offers"))
 
     def trades(self, cluster_id: ClusterName) -> Rows[ListedTrade]:
-        """The newest trades of a cluster's shares."""
+        """List the newest trades of a cluster's shares."""
         found = self._runner.read(trades.list_market, cluster_id=cluster_id, with_offers=False)
         return Rows(ListedTrade, found.rows("trades"))
 
     def offerings(self) -> Rows[ListedOffering]:
-        """All offerings of new shares, past and present: price, progress and state."""
+        """List all past and present share offerings, with their price, progress and state."""
         return Rows(ListedOffering, self._runner.read(offerings.list_offerings).rows("offerings"))
 
     def offering(self, cluster_id: ClusterName) -> results.Offering:
-        """One offering: its terms, and where the investors' money is."""
+        """Read an offering's terms, and where the investors' money is."""
         return results.Offering.read(self._read(offerings.view, cluster_id))
 
     def loans(self) -> Rows[ListedLoan]:
-        """All loans to clusters: terms, what is owed, and whether payments are late."""
+        """List all loans to clusters, with their terms and debt, and whether payments are late."""
         return Rows(ListedLoan, self._runner.read(loans.list_loans).rows("loans"))
 
     def loan(self, cluster_id: ClusterName) -> results.Loans:
-        """A cluster's loans: coverage ratios, past payments and repayment schedules."""
+        """Read a cluster's loans, with their coverage ratios, past payments and schedules."""
         return results.Loans.read(self._read(loans.view, cluster_id))
 
     def share_loans(self, cluster_id: ClusterName) -> results.ShareLoans:
-        """Offers and open loans against a cluster's shares."""
+        """List the loan offers and open loans that have a cluster's shares as collateral."""
         return results.ShareLoans.read(self._read(share_loans.list_loans, cluster_id))
 
     def leases(self) -> results.Leases:
-        """GPUs that are on offer, and the running leases."""
+        """List the GPUs that are offered for rent, and the running leases."""
         return results.Leases.read(self._runner.read(leases.list_leases))
 
     def proposals(self, cluster_id: ClusterName) -> Rows[HolderProposal]:
-        """A cluster's proposals, each with its effect in dollars and its votes."""
+        """List a cluster's proposals, each with its effect in dollars and its votes."""
         return Rows(HolderProposal, self._read(votes.list_proposals, cluster_id).rows("proposals"))
 
     def auction(self, cluster_id: ClusterName) -> results.Auction:
-        """A cluster's auction: the bids, the end time, and how the price is divided."""
+        """Read the bids and end time of a cluster's auction, and how the price is divided."""
         return results.Auction.read(self._read(auctions.view, cluster_id))
 
     # -- an account --------------------------------------------------------------------------------
@@ -171,12 +172,12 @@ class PlatformClient:
         return results.Portfolio.read(found)
 
     def notices(self, owner: object = None) -> Rows[ListedNotice]:
-        """An account's notices, the most urgent first."""
+        """List an account's notices, the most urgent first."""
         found = self._read_account(portfolios.list_notices, owner)
         return Rows(ListedNotice, found.rows("notices"))
 
     def pledges(self, owner: object = None) -> Rows[results.Pledge]:
-        """An account's pledged shares: to whom, until when, and who gets their income."""
+        """List an account's pledges: to whom and until when, and who gets the shares' income."""
         found = self._runner.read(pledges.list_pledges, **parse(pledges.list_pledges, owner=owner))
         return Rows(results.Pledge, found.rows("pledges"))
 
@@ -213,7 +214,8 @@ class PlatformClient:
         dollars: Amount | None = None,
         **options: object,
     ) -> Order:
-        """Sell a number of shares, or `dollars` worth. With `price`, post an offer instead."""
+        """Sell a number of shares, or shares worth `dollars`. With `price`, post an offer
+        instead."""
         return self._order(trades.sell, cluster_id, shares=shares, dollars=dollars, **options)
 
     def subscribe(self, cluster_id: ClusterName, shares: Amount, **options: object) -> Order:
@@ -236,7 +238,7 @@ class PlatformClient:
     def repay(
         self, cluster_id: ClusterName, dollars: Amount | None = None, **options: object
     ) -> Order:
-        """Repay your loan against a cluster's shares: `dollars` of it, or all."""
+        """Repay `dollars` of your loan against a cluster's shares, or by default the whole loan."""
         return self._order(share_loans.repay, cluster_id, dollars=dollars, **options)
 
     def rent(self, offer: str, gpus: int, hours: int, **options: object) -> Order:
@@ -257,7 +259,7 @@ class PlatformClient:
         return self._order(votes.cast, cluster_id, proposal, choice)
 
     def enforce(self, cluster_id: ClusterName, dollars: Amount, **options: object) -> Order:
-        """Open the auction of a cluster in default, with a first bid."""
+        """Place the first bid for a cluster that is in default, which opens its auction."""
         return self._order(auctions.enforce, cluster_id, amount=dollars, **options)
 
     def bid(self, cluster_id: ClusterName, dollars: Amount, **options: object) -> Order:

@@ -1,4 +1,4 @@
-"""Replays a recorded trace as live telemetry: shifted in time, split among agents, repeated."""
+"""Replays a recorded trace as live telemetry, shifted in time, repeated and split among agents."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class _Playback:
         return self._at_ms[0] + (turn + 1) * self._period_ms if self._period_ms else None
 
     def between(self, after_ms: int, until_ms: int, is_billable: bool) -> Iterator[Sample]:
-        """The samples with after < at ≤ until."""
+        """Yield the samples taken after `after_ms`, up to and including `until_ms`."""
         start = self._at_ms[0]
         if until_ms < start:
             return
@@ -86,11 +86,8 @@ class _Playback:
 
 
 class Replay:
-    """Replays a recorded trace as the samples of one agent's GPUs.
-
-    Equal arguments give equal samples and counters. An agent that restarts therefore continues
-    where it stopped, and never contradicts its earlier samples.
-    """
+    """Replays a recorded trace as live telemetry, shifted in time, repeated and split among
+    agents."""
 
     def __init__(
         self,
@@ -139,12 +136,12 @@ class Replay:
         ]
 
     def next_after(self, after_ms: int) -> int | None:
-        """The time of the first sample after `after_ms`; None if there is none."""
+        """Return the time of the first sample after `after_ms`, or None if there is none."""
         following = (playback.next_after(after_ms) for playback in self._playbacks)
         return min((at for at in following if at is not None), default=None)
 
     def between(self, after_ms: int, until_ms: int) -> list[Sample]:
-        """All samples with after < at ≤ until, ascending by (at, gpu)."""
+        """Return the samples with `after_ms < time <= until_ms`, sorted by time and then by GPU."""
         found = [
             sample
             for playback in self._playbacks

@@ -31,7 +31,7 @@ _EVENTS: Final = ("Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
 
 
 class LoanPayouts(EventReader):
-    """Reads what clusters' loans paid to a lender, up to block `to`."""
+    """Reads the payments that a lender received from loans to clusters, up to the block `to`."""
 
     def __init__(self, platform: Platform, to: int) -> None:
         super().__init__(platform.client)

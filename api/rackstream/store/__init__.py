@@ -1,1 +1,1 @@
-"""The services' PostgreSQL databases: tables, migrations and queries."""
+"""Defines the tables, migrations and queries of the services' PostgreSQL databases."""

@@ -1,4 +1,4 @@
-"""The outbox of signed transactions, and the outcome of agreed reports."""
+"""Stores the outbox of signed transactions, and the outcomes of agreed reports."""
 
 from __future__ import annotations
 
@@ -87,20 +87,20 @@ class TransactionStore:
         self._database = database
 
     async def add(self, transaction: StoredTransaction) -> None:
-        """Store a transaction before it is sent; no effect if it exists."""
+        """Store a transaction before it is sent. Do nothing if it is already stored."""
         values = row_of(transaction, sender=address_bytes(transaction.sender))
         await self._database.write(_ADD, values)
 
     async def of(self, purpose: str) -> list[StoredTransaction]:
-        """The transactions for one purpose, oldest first."""
+        """List the transactions for one purpose, oldest first."""
         return await self._all(_OF_PURPOSE, purpose=purpose)
 
     async def pending(self) -> list[StoredTransaction]:
-        """The pending transactions, oldest first."""
+        """List the pending transactions, oldest first."""
         return await self._all(_PENDING)
 
     async def since(self, at_ms: int) -> list[StoredTransaction]:
-        """The transactions signed at or after `at_ms` (Unix milliseconds), oldest first."""
+        """List the transactions signed at or after `at_ms` (Unix milliseconds), oldest first."""
         return await self._all(_SINCE, at_ms=at_ms)
 
     async def gas_used_since(self, at_ms: int) -> list[GasUse]:
@@ -125,7 +125,7 @@ class TransactionStore:
         return [GasUse(row[0], int(row[1]), row[2]) for row in await self._database.read(query)]
 
     async def signed_with(self, sender: Address, nonce: int) -> list[StoredTransaction]:
-        """The transactions of `sender` with this nonce, oldest first."""
+        """List the transactions of `sender` with this nonce, oldest first."""
         return await self._all(_WITH_NONCE, sender=address_bytes(sender), nonce=nonce)
 
     async def update(

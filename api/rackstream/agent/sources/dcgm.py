@@ -111,7 +111,7 @@ def _slices(instance: Metric) -> int:
 
 
 def parse_dcgm(text: str) -> Readings:
-    """Parse the exporter's metrics. Raises SourceUnavailable if no GPU in it has a utilisation."""
+    """Parse the exporter's metrics. Raises SourceUnavailable if no GPU reports its utilisation."""
     metrics, missing = metrics_in(text, _UNITS)
     gpus: defaultdict[str, _Seen] = defaultdict(_Seen)
     for metric in metrics:

@@ -36,7 +36,7 @@ class ClusterHour:
 
 
 class Sampled(NamedTuple):
-    """The shards that a spot check covered, and the cluster's total number of shards."""
+    """The number of shards that a spot check covered, and the number that the cluster has."""
 
     shards: Sequence[int]
     total: int

@@ -1,4 +1,4 @@
-"""The wrapper of the deployment's stablecoin."""
+"""Wraps the deployment's stablecoin contract."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from rackstream.types import Address
 
 DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = range(7)
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
-"""If the cluster's shares are offered, ISSUER is its sponsor."""
+"""The indexes of a cluster's accounts. In an offered cluster, `ISSUER` is the sponsor."""
 LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
 """The lenders' agent uses the guardian's account, and the transfer agent uses the compliance role's
 account. All of ape's twenty test accounts already have a role."""
@@ -27,7 +27,7 @@ _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10
 WITH_GAS = 40
-"""Anvil gives gas to the accounts below this index."""
+"""The number of accounts that Anvil funds with gas, starting at index 0."""
 
 _HARDENED = 1 << 31
 
@@ -48,7 +48,7 @@ def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
 
 @dataclass(frozen=True)
 class Account:
-    """An account: its index in the mnemonic, and its name."""
+    """A development account, with its index in the mnemonic and its name."""
 
     index: int
     name: str
@@ -87,7 +87,7 @@ HOLDERS = _accounts(
 )
 CUSTOMERS = _accounts(_FIRST_CUSTOMER, ("Chat service", "Code assistant", "Image studio"))
 DEPOSITORS, PAYER_BY_REQUEST = CUSTOMERS[:2], CUSTOMERS[2]
-"""The customers that pay inference by voucher, and the one that pays by x402."""
+"""The customers that pay for inference by voucher, and the one that pays by x402."""
 REPORTERS = _accounts(_FIRST_REPORTER, tuple(f"reporter-{n}" for n in range(1, 5)))
 TRANSMITTERS = _accounts(_FIRST_TRANSMITTER, tuple(f"transmitter-{n}" for n in range(1, 5)))
 """The accounts that send and pay for the reporters' transactions, one for each reporter."""
@@ -102,7 +102,7 @@ SUPPLIER, REFUSED_INVESTOR, REFUNDED_INVESTOR = _accounts(
 )
 LENDERS = _accounts(53, ("Ivy Credit", "Juniper Bank"))
 SHARE_LENDER = Account(55, "Kestrel Lending")
-"""Lends to a holder against its shares."""
+"""The account that lends to a holder, with the holder's shares as collateral."""
 
 SECOND_OPERATOR, THIRD_OPERATOR = _accounts(56, ("Larch Compute", "Maple Hosting"))
 """The issuers and operators of the other clusters of `rackstream up`."""

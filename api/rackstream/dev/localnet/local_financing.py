@@ -55,7 +55,7 @@ def loan_usd6(hardware_usd6: int) -> int:
 
 
 def share_price_usd6(hardware_usd6: int) -> int:
-    """The price of a whole share in the offering, rounded down."""
+    """Return the price of a whole share in the offering, rounded down."""
     return (hardware_usd6 - loan_usd6(hardware_usd6)) // sum(SUBSCRIPTIONS.values())
 
 

@@ -105,7 +105,7 @@ def verify(evidence: Evidence, nonce: bytes, roots: tuple[bytes, ...] = (NVIDIA_
 
 @lru_cache(maxsize=4_096)
 def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) -> Chip:
-    """Verify the certificates (steps 1 and 2 of the module). Raises ReportRefused."""
+    """Verify the certificates (steps 1 and 2 in the module's docstring). Raises ReportRefused."""
     if len(certificates) != CERTIFICATES:
         raise ReportRefused(
             f"it has {len(certificates)} certificates, expected {CERTIFICATES}",

@@ -1,1 +1,1 @@
-"""Prices, vouchers, x402 payments and receipts."""
+"""Defines prices, vouchers, x402 payments and receipts."""

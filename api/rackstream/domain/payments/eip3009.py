@@ -65,7 +65,7 @@ class Authorization:
     nonce: Digest
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the payer signs. `domain` is the stablecoin's EIP-712 domain."""
+        """Build the message that the payer signs. `domain` is the stablecoin's EIP-712 domain."""
         values = (
             self.payer, self.to, self.value, self.valid_after, self.valid_before, bytes(self.nonce),
         )  # fmt: skip

@@ -1,1 +1,1 @@
-"""The rules that divide income."""
+"""Defines the rules that divide income."""

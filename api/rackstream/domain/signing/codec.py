@@ -1,4 +1,4 @@
-"""JSON encoding of ids, addresses and integers."""
+"""Converts ids, addresses and integers to and from JSON."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ def to_hex(data: bytes) -> str:
 
 
 def parse_hex(text: object, field: str, size: int) -> bytes:
-    """Parse 0x and hex digits that encode exactly `size` bytes. Raises Malformed."""
+    """Parse `0x` followed by exactly `size` bytes in hex. Raises Malformed."""
     if not isinstance(text, str) or len(text) != 2 + 2 * size or _HEX.match(text) is None:
         raise Malformed(field, text, f"0x and {2 * size} hex digits")
     return bytes.fromhex(text[2:])
 
 
 def parse_digest(text: object, field: str) -> Digest:
-    """Parse 0x and 64 hex digits. Raises Malformed."""
+    """Parse `0x` followed by 64 hex digits. Raises Malformed."""
     return Digest(parse_hex(text, field, 32))
 
 
@@ -60,7 +60,7 @@ def gpu_id_of(uuid: str) -> GpuId:
 
 @lru_cache(maxsize=4_096)
 def to_address(account: bytes) -> Address:
-    """A 20-byte account as an address with EIP-55 checksum."""
+    """Convert a 20-byte account to an address with an EIP-55 checksum."""
     if len(account) != 20:
         raise Malformed("account", account, "20 bytes")
     plain = account.hex().encode()

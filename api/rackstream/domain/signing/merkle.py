@@ -42,7 +42,7 @@ class MerkleTree:
         return leaf in self._index
 
     def proof(self, leaf: Digest) -> list[Digest]:
-        """The sibling hashes from `leaf` up to the root. Raises NotFound."""
+        """Return the sibling hashes from `leaf` up to the root. Raises NotFound."""
         at = self._index.get(leaf)
         if at is None:
             raise NotFound(f"0x{leaf.hex()} is not a leaf of this tree", value=leaf)
@@ -50,7 +50,7 @@ class MerkleTree:
 
 
 def merkle_root(leaves: Iterable[Digest]) -> Digest:
-    """The root of the tree over `leaves`; zero without leaves."""
+    """Compute the root of the tree over `leaves`. The root is zero if there are no leaves."""
     nodes = _build(sorted(leaves))
     return nodes[0] if nodes else ZERO_DIGEST
 
@@ -72,7 +72,7 @@ def subtrees(leaves: Iterable[Digest], depth: int) -> Iterator[tuple[list[Digest
 
 
 def verify_proof(root: Digest, leaf: Digest, proof: Sequence[Digest]) -> bool:
-    """Whether `proof` proves `leaf` under `root`; equals `MerkleProof.verify` on chain."""
+    """Whether `proof` shows that `leaf` is under `root`. Mirrors `MerkleProof.verify`."""
     node = leaf
     for sibling in proof:
         node = _hash_pair(node, sibling)

@@ -31,7 +31,7 @@ class Signer:
 
     @classmethod
     def from_hex(cls, text: str) -> Signer:
-        """Parse a hex key, with or without 0x. Raises KeyRefused, without quoting the text."""
+        """Parse a hex key, with or without `0x`. Raises KeyRefused, which never quotes `text`."""
         try:
             key = bytes.fromhex(text.removeprefix("0x"))
         except ValueError:
@@ -88,7 +88,7 @@ def recover(digest: Digest, signature: bytes) -> Address:
 
 
 def require_signer(digest: Digest, signature: bytes, claimed: Address) -> None:
-    """Check that `claimed` signed `digest`. Raises BadSignature with both accounts."""
+    """Check that `claimed` signed `digest`. Raises BadSignature, naming the real signer."""
     signer = recover(digest, signature)
     if signer != claimed:
         raise BadSignature(f"signed by {signer}, not by {claimed}", value=signer, limit=claimed)

@@ -93,7 +93,7 @@ class GpuTable:
         )
 
     def changed(self, removed: Collection[GpuId], added: Iterable[GpuRecord]) -> GpuTable:
-        """A copy of the table with GPUs removed and added. Raises NotFound."""
+        """Return a copy without the `removed` GPUs and with the `added` ones. Raises NotFound."""
         missing: set[bytes] = set(removed)
 
         def kept() -> Iterator[bytes]:
@@ -134,7 +134,7 @@ class GpuTable:
         return self.roster.packed[position * ROW_BYTES : (position + 1) * ROW_BYTES]
 
     def _entries(self, start: int = 0, stop: int | None = None) -> Iterator[bytes]:
-        """Each GPU's row, followed by its UUID."""
+        """Yield the bytes of each GPU's row, with the GPU's UUID appended."""
         stop = len(self) if stop is None else min(stop, len(self))
         while start < stop:
             page, first = divmod(start, PAGE_GPUS)

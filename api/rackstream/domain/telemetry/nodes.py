@@ -1,4 +1,4 @@
-"""Shows which of a cluster's nodes send samples, and which are silent."""
+"""Shows which of a cluster's GPU machines send samples, and which are silent."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class NodeStates:
-    """A cluster's counts of nodes and GPUs, with one page of its nodes."""
+    """The numbers of machines and GPUs in a cluster, with one page of the list of machines."""
 
     nodes: int
     gpus: int

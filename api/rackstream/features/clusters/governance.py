@@ -35,7 +35,7 @@ class CallKind(IntEnum):
 
 
 class ProposalState(IntEnum):
-    """Mirrors the enum IGovernor.ProposalState. QUEUED never occurs here."""
+    """A proposal's state, as in `IGovernor.ProposalState`. `QUEUED` never occurs here."""
 
     PENDING = 0
     ACTIVE = 1
@@ -81,7 +81,7 @@ class Covenants(Contract):
         return CallKind(await self.read("kindOf", target, data, block=block))
 
     async def lender_agents(self, *, block: At = "latest") -> tuple[Address, ...] | None:
-        """Return the loans' agents, who approve cost changes. None before release 0.5.0."""
+        """List the lenders' agents, who approve cost changes. Return None before release 0.5.0."""
         try:
             return tuple(await self.read("lenderAgents", block=block))
         except ContractReverted:
@@ -99,7 +99,7 @@ class Auction(Contract):
         return record_of(Lot, lot, facility=enforced) if lot.endsAt else None
 
     async def floor_usd6(self, *, block: At = "latest") -> int | None:
-        """Return the minimum price of the running or next auction. None before release 0.5.0."""
+        """Read the current or next auction's minimum price. Return None before release 0.5.0."""
         try:
             return int(await self.read("floorUsd6", block=block))
         except ContractReverted:

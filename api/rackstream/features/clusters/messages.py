@@ -1,4 +1,4 @@
-"""Sentences for the errors of ClusterRegistry and RelatedParties."""
+"""Explains the errors of the contracts ClusterRegistry and RelatedParties to users."""
 
 from __future__ import annotations
 

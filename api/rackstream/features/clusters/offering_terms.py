@@ -390,7 +390,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """Read a running cost's cap. `registered` is both its minimum and its default."""
+    """Read the cap on a running cost. The `registered` cost is the cap's minimum and default."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 
@@ -458,7 +458,7 @@ def _whole_shares(given: Mapping[str, Any], field: str, maximum: int) -> int:
 
 
 def _moment(given: Mapping[str, Any], field: str) -> int:
-    """Parse a text or a TOML date as a Unix second."""
+    """Convert a date, given as text or as a TOML date, to Unix time in seconds."""
     value = _value(given, field)
     try:
         return parse_utc(value.isoformat() if isinstance(value, date) else value)

@@ -1,1 +1,1 @@
-"""A cluster's income, from payment to claim."""
+"""Handles a cluster's income, from the payment to the holders' claims."""

@@ -1,4 +1,4 @@
-"""Sentences about income and claims."""
+"""Builds the messages that users see about income and claims."""
 
 from __future__ import annotations
 

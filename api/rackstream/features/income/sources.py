@@ -72,7 +72,7 @@ class PayerReader:
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
-        """Like `read`, but if `max_age_seconds` is set, return None instead of waiting long."""
+        """Like `read`, but return None if reading is slow and `max_age_seconds` is set."""
         payers = self.read(reading, cluster_id)
         return await (in_time("payers", payers) if self._max_age_seconds else payers)
 

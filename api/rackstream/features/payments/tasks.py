@@ -1,4 +1,4 @@
-"""The keeper forwards stuck payments that are large enough."""
+"""Defines the keeper's task of forwarding stuck payments that reach a minimum amount."""
 
 from __future__ import annotations
 

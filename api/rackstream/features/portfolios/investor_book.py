@@ -68,7 +68,7 @@ class _EventsOfMany(FollowedEvents):
         super().__init__(offering, names, start)
         self._abi = contract_abi(abi)
         self.contracts: dict[Address, tuple[ClusterId, int]] = {}
-        """Each contract's cluster, and its rank in that cluster."""
+        """Maps each contract to its cluster, and to its position among that cluster's contracts."""
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         client, addresses = self._contract.client, list(self.contracts)

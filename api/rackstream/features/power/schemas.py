@@ -1,4 +1,4 @@
-"""JSON models of `rackstream power`, for `--json`. Amounts are strings, in 10⁻⁶ dollars."""
+"""Defines the JSON output of `rackstream power`. Amounts are strings, in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ from rackstream.types import Address, ClusterId, Digest, Epoch
 
 
 async def root_of(platform: Platform, cluster_id: int, epoch: int) -> Digest:
-    """Find the Merkle root of the report with an epoch's figures. Raises ReportNotFound."""
+    """Find the Merkle root of the report that has a cluster's epoch. Raises ReportNotFound."""
     root = None
     async for event in platform.oracle.newest_first(
         ["ReportPosted", "FiguresPosted"], from_block=platform.block_of("MetricsOracle")
@@ -34,7 +34,7 @@ async def root_of(platform: Platform, cluster_id: int, epoch: int) -> Digest:
 
 
 async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, Any]:
-    """The transaction that posted the report with this root. Raises NotFound."""
+    """Find the transaction that posted the report with this root. Raises NotFound."""
     async for event in platform.oracle.newest_first(
         ["ReportPosted"], from_block=platform.block_of("MetricsOracle"), first_indexed=to_hex(root)
     ):

@@ -1,1 +1,1 @@
-"""Loans to holders, with their shares as collateral."""
+"""Handles loans to holders, with their shares as collateral."""

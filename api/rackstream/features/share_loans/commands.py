@@ -1,4 +1,4 @@
-"""`rackstream share-loan`."""
+"""Defines the command `rackstream share-loan`, which manages loans with shares as collateral."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _hours_option = click.option(
 @share_loan.reads("list")
 @cluster_argument
 async def list_loans(run: Run, cluster_id: int) -> None:
-    """List the offers and the open loans against a cluster's shares."""
+    """List the loan offers and open loans that have a cluster's shares as collateral."""
     from rackstream.chain.contracts import ZERO_ADDRESS
     from rackstream.features.share_loans import schemas, tables
 
@@ -179,7 +179,7 @@ async def borrow(
 async def repay(
     run: Run, cluster_id: int, borrower: Address | None, dollars: int | None, again: bool
 ) -> None:
-    """Repay a loan. After the last payment, its shares are released."""
+    """Repay a loan. After the last payment, the shares held as collateral are released."""
     from rackstream.features.share_loans.messages import ShareLoanRefused
     from rackstream.features.share_loans.plans.borrower_plans import plan_release, plan_repayment
 
@@ -238,7 +238,7 @@ async def set_price(
 @cluster_argument
 @_own_option
 async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
-    """Use the income of a loan's shares to pay down the loan."""
+    """Pay down a loan with the income that its collateral has earned."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_collection
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -287,7 +287,7 @@ async def forgive(
 @_borrower_option
 @click.option("--to", type=Wallet(), required=True, help="The new lender.")
 async def assign(run: Run, cluster_id: int, borrower: Address, to: Address) -> None:
-    """Give a loan to another lender."""
+    """Transfer a loan to another lender."""
     from rackstream.features.share_loans.plans.lender_plans import plan_assignment
 
     context, loan = await _loan(run, cluster_id, borrower)
@@ -341,7 +341,7 @@ async def _loan(
 
 
 async def _send(run: Run, plan: Plan, again: bool = False) -> bool:
-    """Send a plan, and return whether it ended a loan."""
+    """Send a plan's transactions, and return whether they reduced a loan's debt to zero."""
     from rackstream.features.share_loans.messages import describe_outcome
 
     events = (await run.send(plan, again=again)).events(run.platform.contract("ShareLoans"))

@@ -77,7 +77,7 @@ async def is_admitted(platform: Platform, wanted: Attestation) -> bool:
 
 
 async def read_investor(platform: Platform, wallet: Address) -> tuple[bytes, tuple[Address, ...]]:
-    """The id and all wallets of this wallet's investor. Raises NotFound."""
+    """Read the id and all wallets of the investor who owns `wallet`. Raises NotFound."""
     known = await platform.identity.attestation_of(wallet)
     if known is None:
         raise NotFound(f"{wallet} was never admitted as an investor's wallet", value=wallet)
@@ -136,7 +136,7 @@ async def _excluded_countries(platform: Platform, share: Address) -> tuple[int, 
 
 
 async def read_pledges(platform: Platform, owner: Address) -> list[Pledge]:
-    """An owner's pledges, by cluster and then oldest first."""
+    """List an owner's pledges, ordered by cluster and then oldest first."""
     pledges = []
     for cluster_id in range(1, await platform.registry.cluster_count() + 1):
         if (address := (await platform.registry.cluster(cluster_id)).share) is None:

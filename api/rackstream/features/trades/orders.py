@@ -1,4 +1,4 @@
-"""Market orders, which buy or sell shares at once from the best offers."""
+"""Defines market orders, which buy or sell shares immediately at the best offered prices."""
 
 from __future__ import annotations
 

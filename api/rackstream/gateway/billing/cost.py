@@ -1,4 +1,4 @@
-"""The lowest and highest cost of a request, against which its payment is checked."""
+"""Defines a request's lowest and highest cost, against which its payment is checked."""
 
 from __future__ import annotations
 

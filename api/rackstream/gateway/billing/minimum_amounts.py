@@ -12,7 +12,7 @@ _VOUCHER_GAS: Final = 16_000
 """The gas that each voucher adds to a collection; see `tests/gas/ledger.json`."""
 
 USUAL_VOUCHERS: Final = 10
-"""Estimates of a collection's cost assume that it has this many vouchers."""
+"""The number of vouchers that a collection is assumed to have when its cost is estimated."""
 
 _X402_GAS: Final = 244_000
 """The gas for a streamed x402 request: one transaction settles it, another reports its usage."""
@@ -20,7 +20,7 @@ _X402_GAS: Final = 244_000
 _COLLECTION_BYTES: Final = 370
 _VOUCHER_BYTES: Final = 93
 _X402_BYTES: Final = 900
-"""The total size of a streamed request's two transactions."""
+"""The total size, in bytes, of the two transactions for a streamed x402 request."""
 
 _COLLECTION_MULTIPLE: Final = 20
 """A routine collection must bring in this many times its gas cost, so gas takes at most 5 %."""
@@ -34,7 +34,7 @@ def collection_gas(vouchers: int) -> int:
 
 
 def collection_bytes(vouchers: int) -> int:
-    """The length of a signed collection with this many vouchers."""
+    """Return the size in bytes of a signed collection transaction with this many vouchers."""
     return _COLLECTION_BYTES + vouchers * _VOUCHER_BYTES
 
 
@@ -61,12 +61,12 @@ class MinimumAmounts:
 
     @property
     def voucher_usd6(self) -> int:
-        """The minimum value of a voucher in a collection."""
+        """Return the minimum amount for which a voucher is included in a collection."""
         least = max(1, self.gas_cost.usd6(_VOUCHER_GAS, _VOUCHER_BYTES))
         return least if self.collect_least_usd6 is None else min(least, self.collect_least_usd6)
 
     def collection_usd6(self, vouchers: int) -> int:
-        """The minimum value of a routine collection with this many vouchers."""
+        """Return the minimum total for which this many vouchers are routinely collected."""
         if self.collect_least_usd6 is not None:
             return self.collect_least_usd6
         return max(1, _COLLECTION_MULTIPLE * collection_cost_usd6(self.gas_cost, vouchers))

@@ -33,18 +33,19 @@ class Kind(IntEnum):
 
     # To the owner.
     REQUEST = 1
-    """Head: partition, method, path, query, scheme, client IP, then the headers."""
+    """Starts a request. The head has its partition, method, path, query, scheme, client IP and
+    headers."""
     DELIVERED = 2
     """Head: the number of response bytes relayed to the client since the previous such frame."""
     CLIENT_LEFT = 3
 
     # From the owner.
     START = 4
-    """Head: status, then the headers."""
+    """Starts a response. The head has the status, followed by the headers."""
     PART = 5
     LAST_PART = 6
     NOT_OWNER = 7
-    """The request was not served."""
+    """The receiver did not serve the request, because it does not own the request's partition."""
     FAILED = 8
     STOPPING = 9
     """Asks the receiver to send no more requests, and to close the link when all are answered."""

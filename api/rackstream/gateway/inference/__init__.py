@@ -1,1 +1,1 @@
-"""Requests to model servers, and their metering."""
+"""Sends requests to model servers, and meters their usage."""

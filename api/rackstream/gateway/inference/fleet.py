@@ -163,7 +163,7 @@ class Fleet:
         self, served_models: Iterable[ServedModel], statements: Iterable[SignedModelStatement]
     ) -> None:
         self.statements = {signed.statement.name: signed for signed in statements}
-        """The statements of the models' owners, by the models' names."""
+        """The statements that model owners have signed, by model name."""
         self._by_model: dict[str, list[ServedModel]] = {}
         servers: dict[ClusterId, dict[int, Upstream]] = {}
         for served in served_models:
@@ -186,7 +186,7 @@ class Fleet:
         return list(dict.fromkeys(served.signed for served in self._served()))
 
     def operators(self, cluster_id: ClusterId) -> set[Address]:
-        """The signers of the cluster's quotes."""
+        """Return the signers of the cluster's quotes."""
         return {signed.operator for signed in self.quotes if signed.quote.cluster_id == cluster_id}
 
     def servers(self, cluster_id: ClusterId) -> Sequence[Upstream]:
@@ -267,7 +267,7 @@ class Fleet:
 
 
 def _distance_bps(server: Upstream) -> int:
-    """The ranking penalty for a server's distance. It does not affect prices."""
+    """Return the ranking penalty for a server's distance. The penalty does not affect prices."""
     steps = (server.round_trip_ms or 0) // _DISTANCE_STEP_MS
     return min(steps * _DISTANCE_STEP_BPS, _MAX_DISTANCE_BPS)
 

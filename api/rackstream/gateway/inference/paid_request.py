@@ -84,7 +84,7 @@ class PaidInference:
         )
 
     def costs(self, request: InferenceRequest, choices: list[Choice]) -> dict[ClusterId, Cost]:
-        """The request's cost at each cluster, best cluster first."""
+        """Compute the request's cost at each cluster, best cluster first."""
         found = dict[ClusterId, Cost]()
         # A cluster's servers differ in cost only by their context.
         context_of = self.model_info.context_tokens

@@ -45,7 +45,7 @@ _IDLE_SECONDS: Final = 2.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class RefundSender:
-    """Sends a gateway's refunds from the account of `signer`, at most `day_usd6` a day."""
+    """Sends a gateway's refunds from the account of `signer`, up to `day_usd6` in total per day."""
 
     client: ChainClient
     stablecoin: Stablecoin

@@ -48,7 +48,7 @@ def keystores() -> dict[str, Path]:
 
 
 def address_in(keystore: Path) -> Address:
-    """The address that a keystore file states. Raises KeyRefused."""
+    """Read the address in a keystore file, without decrypting the key. Raises KeyRefused."""
     try:
         address = bytes.fromhex(json.loads(keystore.read_bytes())["address"].removeprefix("0x"))
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
@@ -59,12 +59,12 @@ def address_in(keystore: Path) -> Address:
 
 
 def passphrase_variable(alias: str) -> str:
-    """The environment variable with an account's passphrase, for unattended use."""
+    """Return the name of the environment variable that can hold an account's passphrase."""
     return f"APE_ACCOUNTS_{alias}_PASSPHRASE"
 
 
 def find_signer(alias: str) -> Signer:
-    """The account with this alias. It is unlocked when it first signs. Raises UnknownAccount."""
+    """Find an account by alias. It is unlocked when it first signs. Raises UnknownAccount."""
     if (test := _TEST_ALIAS.fullmatch(alias)) and int(test[1]) < len(WELL_KNOWN_ACCOUNTS):
         number = int(test[1])
         return KeySigner(Address(WELL_KNOWN_ACCOUNTS[number]), lambda: well_known_key(number))
@@ -79,7 +79,7 @@ def find_signer(alias: str) -> Signer:
 
 
 def decrypt(keystore: Path, passphrase: str) -> bytes:
-    """The private key in a keystore file. Raises KeyRefused."""
+    """Decrypt the private key in a keystore file. Raises KeyRefused."""
     from eth_account import Account
 
     try:

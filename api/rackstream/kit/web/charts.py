@@ -210,7 +210,7 @@ def _level(value: float, lines: Sequence[int], height: int) -> float:
 def _plot(
     height: int, text: str, lines: Sequence[int], words: Callable[[int], str], body: str
 ) -> str:
-    """A chart in front of grid lines, whose labels are in the margin."""
+    """Draw the chart `body` in front of grid lines, and label the lines in the margin."""
     grid = ""
     for value in lines:
         level = round(_level(value, lines, height))
@@ -227,7 +227,7 @@ def _svg(height: int, text: str, body: str) -> str:
 
 
 def _stretched(width: int, height: int, body: str) -> str:
-    """An SVG that stretches to the width of its column. Lines keep their thickness."""
+    """Build an SVG that stretches to the width of its column. Lines keep their thickness."""
     return (
         f'<svg viewBox="0 0 {width} {height}" preserveAspectRatio="none" width="100%"'
         f' height="{height}">{body}</svg>'

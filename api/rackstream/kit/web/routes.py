@@ -43,7 +43,7 @@ class Routes:
 
     @cached_property
     def examples(self) -> dict[str, Any]:
-        """Example answers from a local chain, by path."""
+        """The example responses, recorded on a local chain, by route path."""
         return dict(json.loads((self.folder / "examples.json").read_bytes()))
 
     def page(self, path: str) -> Callable[[_Endpoint], _Endpoint]:

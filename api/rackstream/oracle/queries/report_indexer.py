@@ -265,7 +265,7 @@ class ReportIndexer:
         return None
 
     async def _has_samples(self, proposal: Proposal, peer: Peer) -> bool:
-        """Whether the proposal's batches are available, and reproduce its sample roots."""
+        """Whether the proposal's batches are available and yield the proposal's sample roots."""
         for cluster in proposal.clusters:
             try:
                 computed = await self._recompute(proposal.epoch, cluster, peer)

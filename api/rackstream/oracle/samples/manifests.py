@@ -51,7 +51,7 @@ _MAX_IN_ROSTERS: Final = 2_500_000
 _Gpus = TypeVar("_Gpus", bound=Sized)
 
 MAX_MANIFEST_BYTES: Final = 64 * 1024 * 1024
-"""The maximum size of a manifest in one request: some 220,000 GPUs."""
+"""The maximum size in bytes of a manifest sent in one request, enough for about 220,000 GPUs."""
 
 LOST_AFTER_SECONDS: Final = 7 * 86_400
 """If an hour's manifest is still missing this long after the hour's end, it counts as lost."""
@@ -250,7 +250,7 @@ class Manifests:
         return await self.with_root(cluster_id, await self._measured_root(cluster_id, epoch))
 
     async def with_root(self, cluster_id: ClusterId, root: Digest) -> GpuSet:
-        """The GPUs in the manifest with `root`. Raises GpuSetUnknown or StoreUnavailable."""
+        """Load the GPUs in the manifest with `root`. Raises GpuSetUnknown or StoreUnavailable."""
 
         async def load() -> GpuSet:
             table = await self.table(cluster_id, root)
@@ -259,15 +259,15 @@ class Manifests:
         return await self._sets.get((cluster_id, root), load)
 
     async def text(self, cluster_id: ClusterId, root: Digest) -> bytes:
-        """The manifest with `root`, as JSON. Raises the errors of `with_root`."""
+        """Return the manifest with `root`, as JSON. Raises the errors of `with_root`."""
         return await asyncio.to_thread(whole, cluster_id, await self.table(cluster_id, root))
 
     async def roster(self, cluster_id: ClusterId, epoch: Epoch) -> Roster:
-        """The roster of the GPUs registered in `epoch`. Raises the errors of `at`."""
+        """Return the roster of the GPUs registered in `epoch`. Raises the errors of `at`."""
         return await self.roster_with_root(cluster_id, await self._measured_root(cluster_id, epoch))
 
     async def roster_with_root(self, cluster_id: ClusterId, root: Digest) -> Roster:
-        """The roster of the manifest with `root`. Raises the errors of `with_root`."""
+        """Return the roster of the manifest with `root`. Raises the errors of `with_root`."""
 
         async def load() -> Roster:
             packed = await self._store.roster(cluster_id, root)

@@ -201,7 +201,7 @@ class RemoteSigner:
 
     @contextmanager
     def _require_match(self) -> Iterator[None]:
-        """Raise SignerUntrue if the answer does not match the request."""
+        """Convert an InvalidInput or BadSignature from the `with` block into SignerUntrue."""
         try:
             yield
         except (InvalidInput, BadSignature) as error:

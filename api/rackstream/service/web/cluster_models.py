@@ -1,4 +1,4 @@
-"""A cluster's specification and meters, as several services' APIs return them."""
+"""Defines the JSON models of a cluster's specification and meters, which several services share."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tickets for sponsored gas, and the daily budgets. Several web servers can share them."""
+"""Stores the tickets and daily budgets for sponsored gas. Several web servers can share them."""
 
 from __future__ import annotations
 

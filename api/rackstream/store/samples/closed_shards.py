@@ -100,7 +100,7 @@ class ClosedShardStore:
     async def sums(
         self, cluster_id: ClusterId, first: Epoch, last: Epoch
     ) -> dict[Epoch, list[Measured]]:
-        """The stored sums of the epochs from `first` to `last`."""
+        """Read a cluster's five-minute totals for the epochs from `first` to `last`, inclusive."""
         query = select(epoch_sums.c.epoch, epoch_sums.c.periods).where(
             epoch_sums.c.cluster_id == cluster_id, epoch_sums.c.epoch.between(first, last)
         )

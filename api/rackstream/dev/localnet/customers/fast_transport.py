@@ -12,7 +12,7 @@ from rackstream.http_client import ConnectionPool, NotConnected, Origin
 
 _TIMEOUT_SECONDS = 30.0
 _KEEP_ALIVE_SECONDS = 3.0
-"""The client closes idle connections after this long, which is before the services would."""
+"""The seconds after which the client closes an idle connection. The services wait longer."""
 
 
 class FastTransport(httpx.AsyncBaseTransport):

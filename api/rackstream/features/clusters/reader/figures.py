@@ -1,4 +1,4 @@
-"""The figures on the pages, computed from readings. Amounts are in 10⁻⁶ dollars."""
+"""Computes the figures that the cluster pages show. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class IncomeSplit:
 
     @property
     def parts(self) -> Mapping[str, int]:
-        """The amounts by name. Lenders are left out if they got nothing."""
+        """Return the amounts by recipient. Lenders are left out if they got nothing."""
         lenders = {"lenders": self.lenders} if self.lenders else {}
         return {
             "operator": self.operator,
@@ -155,7 +155,7 @@ class ClusterPage:
 
     @property
     def is_earning(self) -> bool:
-        """Whether the cluster went live, so that it can have income and reports."""
+        """Whether the cluster went live, and can therefore have income and reports."""
         return self.reading.registered.status >= ClusterStatus.LIVE
 
     @cached_property
@@ -176,7 +176,7 @@ class ClusterPage:
 
     @property
     def measured_until(self) -> int | None:
-        """The end of the last final hour; None before the first."""
+        """The end of the last final hour, or None if no hour is final yet."""
         epoch = self.reading.reports.meters.epoch
         return epoch_end(Epoch(epoch)) if epoch else None
 

@@ -1,4 +1,4 @@
-"""`rackstream consent`."""
+"""Defines the command `rackstream consent`, which requests, approves and executes changes."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ async def send_consent(
 @consent.reads("list")
 @cluster_argument
 async def list_calls(run: Run, cluster_id: int) -> None:
-    """List a cluster's pending calls, with their ids and what each waits for."""
+    """List a cluster's pending calls, with the id of each call and what it is waiting for."""
     from rackstream.features.loans import schemas
     from rackstream.features.loans.messages.calls import describe_answers, describe_state, short_id
     from rackstream.features.loans.plans.calls import VehicleCall, describe
@@ -153,7 +153,7 @@ async def requested_calls(
 
 
 async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
-    """Find the pending call whose id begins with these digits."""
+    """Find the pending call whose id begins with `call_id`."""
     from rackstream.features.loans.plans.calls import VehicleCall
     from rackstream.features.loans.reader.vehicles import find_call
 

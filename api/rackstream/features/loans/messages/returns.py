@@ -10,7 +10,7 @@ from rackstream.types import BPS
 
 
 def back_usd6(loan: LoanReading, usd6: int) -> int:
-    """Sum the scheduled repayments of a deposit. Interest before the schedule starts is omitted."""
+    """Sum a deposit's scheduled repayments. Omit interest from before the schedule starts."""
     service = replace(loan.service, lent_usd6=usd6)
     return sum(instalment.amount_usd6 for instalment in service.instalments())
 
