@@ -1,4 +1,4 @@
-"""The command `rackstream`."""
+"""Starts the command `rackstream`."""
 
 from __future__ import annotations
 

@@ -182,7 +182,7 @@ class BadApiKey(NotAuthorised):
 
 
 class SpendLimitReached(NotAuthorised):
-    """The client refused to sign a voucher, because it would exceed its spending limit."""
+    """The client refused to sign a voucher that would exceed the client's spending limit."""
 
     code = "spend-limit-reached"
 
@@ -240,7 +240,7 @@ class UpstreamFault(RackstreamError):
 
 
 class NotFound(RackstreamError):
-    """An id is unknown, at least for now."""
+    """The requested id is unknown. It may become known later."""
 
     code = "not-found"
 
@@ -510,7 +510,7 @@ class ArchiveDamaged(ArchiveUnavailable):
 
 
 class Busy(Unavailable):
-    """The limit of concurrent expensive requests is reached."""
+    """Too many expensive requests are running at the same time."""
 
     code = "busy"
 
@@ -537,7 +537,7 @@ class RateLimited(RackstreamError):
 
 
 class UpstreamUnavailable(Unavailable):
-    """No inference server responds or has capacity."""
+    """No inference server both responds and has free capacity."""
 
     code = "upstream-unavailable"
 
@@ -574,7 +574,7 @@ class NotStarted(Unavailable):
 
 
 class SourceUnavailable(Unavailable):
-    """A GPU source returns no readings."""
+    """A source of GPU metrics returns no readings."""
 
     code = "source-unavailable"
 

@@ -23,7 +23,7 @@ from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.investors.applications import Application, ApplicationStore
 
 _PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
-"""An application without a decision is deleted after this time."""
+"""The number of seconds after which an undecided application is deleted."""
 
 _MAX_WALLETS: Final = 16
 """Once an investor has this many wallets, only the KYC provider can add a loan wallet. This keeps a
@@ -78,7 +78,7 @@ class Decisions:
         raise NotFound("there is no application with this code", value=code)
 
     async def apply(self, wish: Wish, ip: str) -> Application:
-        """Store a new application, or return the wallet's open one. Raises Conflict."""
+        """Store a new application, or return the wallet's open application. Raises Conflict."""
         async with self._turn:
             now = self._clock.now()
             await self._store.delete_pending(now - _PENDING_SECONDS)
@@ -98,7 +98,7 @@ class Decisions:
             return new
 
     async def approve(self, code: str, approval: Approval) -> Application:
-        """Approve an application and store that. Raises NotFound or Conflict."""
+        """Approve an application, and store the decision. Raises NotFound or Conflict."""
         async with self._turn:
             approved = await self._approved(await self._pending(code), approval)
             await self._store.save(approved)

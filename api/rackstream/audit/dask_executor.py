@@ -28,7 +28,7 @@ class DaskExecutor(Executor):
     """
 
     def __init__(self, address: str) -> None:
-        """Connect. Raises Unavailable, or ConfigurationError if a worker has another release."""
+        """Connect. Raises Unavailable, or ConfigurationError if a worker runs another release."""
         connect: Callable[..., Any] = distributed.Client
         try:
             self._client = connect(address, timeout=_CONNECT_SECONDS, set_as_default=False)

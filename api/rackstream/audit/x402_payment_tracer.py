@@ -42,7 +42,7 @@ class Spent:
 
 
 class _Settled(NamedTuple):
-    """The batch in which a payment was settled, and its position there."""
+    """The batch in which a payment was settled, and the payment's position in that batch."""
 
     event: DecodedEvent
     batch: ExactBatch
@@ -85,7 +85,7 @@ class X402PaymentTracer(TraceReader):
     async def _used(
         self, trace: TraceBuilder
     ) -> tuple[DecodedEvent, Authorization, Receipt] | None:
-        """Find the event and transaction that executed the authorisation; None if it is unused."""
+        """Find the event and transaction that used the authorisation, or None if it is unused."""
         receipt = trace.proven.receipt
         pay_to = await self._settler.pay_to(receipt.cluster_id, receipt.gateway)
         events = await self._events(

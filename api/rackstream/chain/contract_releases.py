@@ -59,7 +59,7 @@ class ReleasedContract:
 
     @cached_property
     def source_hash(self) -> str:
-        """keccak256 of the creation code; the `sourceHash` of deployment records."""
+        """The keccak256 hash of the creation code. Deployment records call it `sourceHash`."""
         return to_hex(keccak256(self.creation_code))
 
     @property
@@ -78,18 +78,18 @@ class Release:
 
 
 def finished() -> tuple[str, ...]:
-    """The names of all finished releases, oldest first."""
+    """List the names of all finished releases, oldest first."""
     lines = (DIRECTORY / DIGESTS).read_text().splitlines()
     return tuple(line.split()[1].removesuffix(".json") for line in lines)
 
 
 def newest_name() -> str:
-    """The name of the release in development, or else of the newest finished one."""
+    """Return the name of the release in development, or else of the newest finished one."""
     return _in_development() or finished()[-1]
 
 
 def newest() -> Release:
-    """The release in development if there is one, else the newest finished one."""
+    """Load the release in development, or else the newest finished release."""
     return load(newest_name())
 
 
@@ -152,7 +152,7 @@ def _files() -> list[str]:
 
 
 def render(release: Release) -> str:
-    """A release file's text, with one ABI entry per line in a fixed order."""
+    """Render the text of a release file, with one ABI entry per line in a fixed order."""
     contracts = ",\n".join(
         f"{_json(name)}:{_contract(contract)}" for name, contract in release.contracts.items()
     )

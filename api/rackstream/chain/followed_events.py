@@ -99,7 +99,7 @@ class FollowedEvents:
         )
 
     async def time_of(self, event: DecodedEvent) -> int:
-        """The Unix second of an event's block."""
+        """Return the Unix time of an event's block, in seconds."""
         if event.log.time is not None:
             return event.log.time
         number = event.log.block_number
@@ -161,7 +161,7 @@ class Groups(Generic[_Group, _Key, _Value]):
         return self._groups.get(group, {})
 
     def names(self) -> list[_Group]:
-        """The groups that have entries."""
+        """List the groups that have entries."""
         return [group for group, entries in self._groups.items() if entries]
 
     def edit(self, group: _Group) -> dict[_Key, _Value]:

@@ -25,7 +25,7 @@ __all__ = ["cluster", "list_clusters", "view_cluster"]
 
 @cluster.reads("list")
 async def list_clusters(run: Run) -> None:
-    """List all clusters: hardware, status and warnings, price and return, uptime."""
+    """List all clusters, with their hardware, status, warnings, price, return and uptime."""
     from rackstream.features.clusters.schemas import clusters_answer
     from rackstream.features.income import reader, tables
     from rackstream.features.income.sources import PayerReader
@@ -93,7 +93,7 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
 async def _for_investors(
     at: BlockReader, reader: NoticeReader, trades: TradeCache, *cluster_ids: int
 ) -> list[tuple[PricedCluster, list[Notice], list[Protection]]]:
-    """The prices, notices and protections of these clusters, by id."""
+    """Read the prices, notices and protections of these clusters."""
     from rackstream.features.trades.yields import read_prices
 
     clusters = list((await at.by_id(cluster_ids)).values())

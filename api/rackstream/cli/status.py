@@ -1,4 +1,4 @@
-"""`rackstream platform status`. It is defined here because it reads from several features."""
+"""Defines `rackstream platform status`. It belongs to no feature, because it reads several."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Resolves accounts that users name in the console: addresses and signers."""
+"""Resolves the accounts that users name in the console to addresses and signers."""
 
 from __future__ import annotations
 

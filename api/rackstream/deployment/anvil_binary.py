@@ -1,4 +1,4 @@
-"""Finds anvil, the local chain: on PATH, else where `rackstream demo` installed it."""
+"""Finds Anvil, the local chain, on `PATH` or else where `rackstream demo` installed it."""
 
 from __future__ import annotations
 
@@ -32,5 +32,5 @@ def cache_folder() -> Path:
 
 
 def binary_in(folder: Path) -> Path | None:
-    """The path of this platform's anvil binary in a folder that npm has installed."""
+    """Return the path of the Anvil binary for this system, within an npm installation."""
     return next(folder.glob("node_modules/@foundry-rs/anvil-*/bin/anvil"), None)

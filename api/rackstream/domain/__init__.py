@@ -1,1 +1,2 @@
-"""Rules that all participants must compute identically: no I/O, no clock, no floats."""
+"""Defines the rules that all participants must compute identically, without I/O, clock or
+floats."""

@@ -1,1 +1,1 @@
-"""The gateway: sells inference on the clusters' model servers and collects the payments."""
+"""Implements the gateway, which sells inference on the clusters and collects the payments."""

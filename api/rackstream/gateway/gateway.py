@@ -286,7 +286,7 @@ class Gateway:
             await self._runtime.close()
 
     def _leading_loops(self) -> dict[str, Loop]:
-        """Return the loops that only the leader process runs, plus the leader election's loop."""
+        """Return the loops that only the leader process runs, plus the loop that elects it."""
         loops: dict[str, Loop] = {
             "collect": self._collector.run,
             "settle": lambda: self._batch_settler.run(self._settings.poll_seconds),
@@ -299,7 +299,7 @@ class Gateway:
         return {**waiting, "group": self.membership.run}
 
     def now(self) -> int:
-        """The current Unix time, by the clock that is used to check expiries."""
+        """Return the current Unix time from the clock that is used to check expiry times."""
         return self._clock.now()
 
     def metrics_text(self) -> bytes:
@@ -308,7 +308,7 @@ class Gateway:
         return self.metrics.text()
 
     def require_started(self) -> None:
-        """Raise NotStarted until the start is complete."""
+        """Raise NotStarted if the gateway has not finished starting."""
         if not self._is_started:
             raise NotStarted("the gateway is starting; try again later")
 
@@ -331,7 +331,8 @@ class Gateway:
         )
 
     async def receipt_proof(self, stored: StoredReceipt) -> ReceiptProof | None:
-        """Return a receipt's Merkle proof; None until it is on chain. Raises StoreUnavailable."""
+        """Return a receipt's Merkle proof, or None until its batch is on chain. Raises
+        StoreUnavailable."""
         if stored.collection_id is not None:
             found = await self.collections.of(stored.collection_id)
             assert found is not None
@@ -390,7 +391,7 @@ class Gateway:
         return found
 
     async def _watch_sales(self) -> None:
-        """Export metrics: which model servers answer, and the uncollected charges."""
+        """Export metrics that show which model servers answer and how much is uncollected."""
         while True:
             await asyncio.sleep(_SALES_SECONDS)
             servers = [
@@ -421,7 +422,7 @@ class Gateway:
         _log.info("started", chain=self._deployment.chain_id)
 
     async def _recover(self, partitions: set[int]) -> None:
-        """Finish the open work in these partitions, which another process served before."""
+        """Finish the work that another process left open in these partitions."""
         await JournalStore(self._database, partitions).close_open()
         if LEAD in partitions:
             await self._reservations.recover()

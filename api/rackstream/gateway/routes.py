@@ -1,4 +1,4 @@
-"""The endpoints for paid inference, payment channels and monitoring."""
+"""Defines the endpoints for paid inference, payment channels and monitoring."""
 
 from __future__ import annotations
 

@@ -53,7 +53,7 @@ class IndexStatus:
 
 
 class ChainIndex:
-    """A database index of the platform's events. `running` updates it; `queries` reads it."""
+    """A database index of the platform's events. `running` updates it, and `queries` reads it."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class ChainIndex:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Follow the chain until the context ends, and close the database."""
+        """Follow the chain until the `with` block ends, and then close the database."""
         work = asyncio.ensure_future(self._run())
         work.add_done_callback(self._ended)
         try:

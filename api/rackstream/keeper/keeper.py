@@ -47,7 +47,7 @@ _log = structlog.get_logger(__name__)
 _DAY_MS: Final = 86_400_000
 
 _FOLLOW_SECONDS: Final = 0.5
-"""The pause between two polls of a transaction that is not mined yet."""
+"""The seconds between two polls of a transaction that is not mined yet."""
 
 
 async def poll_each(finders: Sequence[TaskFinder]) -> None:
@@ -131,7 +131,7 @@ class Keeper:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Problems that need a person's attention, but do not stop the keeper."""
+        """Return the problems that need a person's attention, but do not stop the keeper."""
         return tuple(warning for finder in self._finders for warning in finder.warnings)
 
     async def _start(self) -> None:

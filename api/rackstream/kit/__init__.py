@@ -1,1 +1,1 @@
-"""The building blocks of all features: commands, web pages and keeper tasks."""
+"""Provides the building blocks for every feature's commands, web pages and keeper tasks."""

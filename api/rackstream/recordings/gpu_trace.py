@@ -32,7 +32,7 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import BPS, MAX_SAMPLE_INTERVAL_MS, MIN_SAMPLE_INTERVAL_MS, GpuId
 
 MAX_SAMPLES = 50_000_000
-"""The limit includes repeated samples."""
+"""The maximum number of samples in a trace, including those that upsampling adds."""
 
 MAX_GPUS = 1_000_000
 
@@ -47,7 +47,7 @@ SHORT_INTERVAL_MS = 100
 """A sampling interval below this suggests that several GPUs share one name in the trace."""
 
 LONG_INTERVAL_MS = 900_000
-"""An interval this long probably means a wrong unit of time."""
+"""The sampling interval from which a trace probably uses the wrong unit of time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -332,7 +332,7 @@ def _series(identity: str, rows: _Rows, interval: int) -> TraceSeries:
 
 
 def _held(series: TraceSeries, interval: int) -> TraceSeries:
-    """Upsample: repeat each sample at even time steps, none above the maximum interval."""
+    """Upsample a series by repeating each sample in equal steps of at most the maximum interval."""
     pieces = _pieces(interval)
     at_ms, busy_bps = array("q"), array("H")
     for (at, following), busy in zip(pairwise(series.at_ms), series.busy_bps, strict=False):

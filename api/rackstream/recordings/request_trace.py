@@ -40,10 +40,10 @@ COLUMNS: Final = (
 )  # fmt: skip
 
 MAX_TOKENS: Final = 1_000_000
-"""The limit for a prompt and for a response; no model supports more."""
+"""The maximum number of tokens in a prompt, and also in a response. No model supports more."""
 
 MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
-"""The longest trace, from the first request to the last: a month."""
+"""The maximum time from a trace's first request to its last: 31 days, in microseconds."""
 
 _MILLION: Final = 1_000_000
 
@@ -181,7 +181,7 @@ class _Tokens:
         self._known: dict[str, int | None] = {}
 
     def parse(self, text: str, row: int) -> int | None:
-        """Parse a cell; None if it has no reading."""
+        """Parse a cell's token count. Return None if the cell has no value."""
         if text not in self._known:
             self._known[text] = self._parse(text, row)
         return self._known[text]

@@ -1,4 +1,4 @@
-"""The Prometheus metrics that all services have."""
+"""Defines the Prometheus metrics that all services have."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 @dataclass(frozen=True)
 class _Requests:
-    """Exports each node's request counter when Prometheus scrapes."""
+    """Exports the number of requests to each chain node when Prometheus scrapes the service."""
 
     name: str
     providers: Providers
@@ -103,7 +103,7 @@ class SendingMetrics(ServiceMetrics, ABC):
 
     @abstractmethod
     def paid(self, purpose: str, gas: int, wei: int) -> None:
-        """Record the gas of a mined transaction, and its whole cost."""
+        """Record the gas that a mined transaction used, and the transaction's total cost in wei."""
 
     def balance_lasts(self, days: float) -> None:
         self._balance_days.set(days)

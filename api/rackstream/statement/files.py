@@ -36,7 +36,7 @@ _OPTIONAL: Final = ("interest paid", "trades")
 """The tables that get a file or a sheet only if they have rows."""
 
 CONVERTED: Final = ("currency", "amount", "rate_day")
-"""Further columns of each table, if the statement has a second currency."""
+"""The columns that are added to each table if the statement has a second currency."""
 
 _TITLES: Final = {
     "currency": "Currency",
@@ -117,7 +117,7 @@ def trade_rows(trades: Iterable[Trade]) -> list[_Row]:
 
 
 def _tables(statement: IncomeStatement) -> dict[str, tuple[Sequence[str], list[_Row]]]:
-    """The columns and rows of each table, by the titles of `IncomeStatement.amounts`."""
+    """Build each table's columns and rows, keyed by the titles in `IncomeStatement.amounts`."""
     tables: dict[str, tuple[Sequence[str], list[_Row]]] = {
         "earned": (EARNED, earned_rows(statement)),
         "paid out": (PAID, paid_rows(statement.paid)),
@@ -140,7 +140,8 @@ def _money(usd6: int) -> tuple[Decimal, int]:
 
 
 def to_json(statement: IncomeStatement) -> dict[str, Any]:
-    """The statement as JSON. Amounts are strings, since they can exceed JavaScript's integers."""
+    """Encode the statement as JSON. Amounts are strings, as they can exceed JavaScript's
+    integers."""
     tables, rates = _tables(statement), statement.rates
 
     def table(title: str) -> dict[str, object]:

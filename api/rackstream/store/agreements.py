@@ -61,7 +61,7 @@ class PromisedRoot:
 
 @dataclass(frozen=True, slots=True)
 class SignedRoot:
-    """A signature of this reporter, with the signed proposal's content."""
+    """A signature that this reporter made, with the content of the proposal that it signed."""
 
     reporter_set_id: int
     epoch: Epoch
@@ -100,7 +100,7 @@ class AgreementStore:
             await connection.execute(_PROMISE, {**_key(promised), "signed_at_ms": at_ms})
 
     async def add_signature(self, signed: SignedRoot, at_ms: int) -> None:
-        """Store a signature and its proposal; no effect if it exists."""
+        """Store a signature and its proposal. Do nothing if the signature is already stored."""
         async with self._database.writing() as connection:
             await _keep_proposal(connection, signed, at_ms)
             await connection.execute(
@@ -113,7 +113,7 @@ class AgreementStore:
         return [record_of(PromisedRoot, row) for row in rows]
 
     async def signed(self, reporter_set_id: int, epoch: Epoch) -> list[SignedRoot]:
-        """The roots that this reporter signed for an epoch, by round."""
+        """Return the roots that this reporter signed for an epoch, by round."""
         rows = await self._database.rows(_PROMISES, set_id=reporter_set_id, epoch=epoch)
         return [record_of(SignedRoot, row) for row in rows if row.signature is not None]
 
@@ -132,12 +132,12 @@ class AgreementStore:
         return rows[0].content if rows else None
 
     async def add_agreed(self, report: AgreedReport, at_ms: int) -> None:
-        """Store a report with its quorum of signatures; no effect if it exists."""
+        """Store a report with its quorum of signatures. Do nothing if it is already stored."""
         values = row_of(report, figures=pack_words(report.figures), agreed_at_ms=at_ms)
         await self._database.write(insert(agreed).values(values).on_conflict_do_nothing())
 
     async def unsettled(self) -> list[AgreedReport]:
-        """Agreed reports without a final outcome, oldest epoch first."""
+        """List the agreed reports that have no final outcome, oldest epoch first."""
         rows = await self._database.rows(_UNSETTLED)
         return [record_of(AgreedReport, row, figures=unpack_words(row.figures)) for row in rows]
 

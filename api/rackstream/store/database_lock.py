@@ -69,7 +69,7 @@ from pg_stat_activity where pid in (select pid from {_LOCKS})
 _END_SESSIONS: Final = f"select pg_terminate_backend(pid) from {_LOCKS} and mode = %s"  # noqa: S608
 
 IS_PRESENT: Final = f"exists (select from {_LOCKS % (_PRESENCE_CLASS, 'processes.id::oid')})"
-"""SQL: whether the process in a row of `processes` holds its lock."""
+"""The SQL condition that the process in a row of the table `processes` holds its lock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,7 +296,7 @@ async def _fence(connection: WatchedConnection, writers: tuple[int, int]) -> Non
 
 
 async def find_holder(connection: WatchedConnection) -> LockHolder | None:
-    """The session that holds the lock; None if it is free."""
+    """Find the database session that holds the lock, or None if the lock is free."""
     row = await (await connection.execute(_HOLDER, (0, _KEY))).fetchone()
     return None if row is None else LockHolder(*row)
 

@@ -13,7 +13,7 @@ from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
 
 HEADER_ROWS: Final = 50
-"""The header must be within this many rows from the top."""
+"""The number of rows at the top of a file that are searched for the header."""
 
 SEPARATORS: Final = (",", ";", "\t", "|")
 

@@ -1,4 +1,4 @@
-"""The front page, which lists each cluster with its return and its risks."""
+"""Builds the front page, which lists each cluster with its return and its risks."""
 
 from __future__ import annotations
 

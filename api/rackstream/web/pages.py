@@ -1,4 +1,4 @@
-"""The pages that span features: a cluster's operator, a portfolio, and health."""
+"""Serves the pages that use several features, such as the operator, portfolio and health pages."""
 
 from __future__ import annotations
 

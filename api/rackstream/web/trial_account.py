@@ -105,7 +105,7 @@ async def post_send(
 
 @router.post("/dollars")
 async def post_dollars(request: Request, address: _Wallet) -> Response:
-    """Give any wallet test dollars, and coins for gas."""
+    """Send test dollars, and coins for gas, to any wallet."""
     site, wallet, deployer = site_of(request), parse_address(address, "address"), _signer(_DEPLOYER)
     async with site.get(TrialAccount).turn:
         await _give_gas(request, wallet)
@@ -116,7 +116,7 @@ async def post_dollars(request: Request, address: _Wallet) -> Response:
 
 @router.post("/admission")
 async def post_admission(request: Request, address: _Wallet) -> Response:
-    """Admit any wallet as a professional investor, unless it is admitted."""
+    """Admit any wallet as a professional investor, unless it is already admitted."""
     site, wallet = site_of(request), parse_address(address, "address")
     platform, provider = site.platform, _signer(_KYC_PROVIDER)
     async with site.get(TrialAccount).turn:
@@ -140,7 +140,7 @@ async def post_admission(request: Request, address: _Wallet) -> Response:
 async def post_loan_wallet(
     request: Request, address: _Wallet, cluster: Annotated[int, Body(ge=1, le=UINT32_MAX)]
 ) -> Response:
-    """Admit the loan wallet of an admitted investor, as its KYC provider would."""
+    """Admit the wallet that holds an admitted investor's collateral, as a KYC provider would."""
     site, borrower = site_of(request), parse_address(address, "address")
     platform, provider = site.platform, _signer(_KYC_PROVIDER)
     async with site.get(TrialAccount).turn:

@@ -104,11 +104,11 @@ class Charges:
         self._charged = Counter[KeyChannel]()
         self._reported = Counter[KeyChannel]()
         self._unknown: set[Address] = set()
-        """Gateways that published a leaf whose receipt is missing."""
+        """The gateways that published a Merkle leaf whose receipt is missing."""
         self._without_leaves: set[Address] = set()
-        """Gateways with a batch whose leaves are missing."""
+        """The gateways that have a batch whose Merkle leaves are missing."""
         self.counted: set[Digest] = set()
-        """The leaves of the receipts that were found under one of their gateway's roots."""
+        """The Merkle leaves of the receipts that were found in a batch of their gateway."""
 
     def add(
         self,

@@ -40,7 +40,7 @@ class ChipHistory:
         self._reading_sets, self._reading_listings = asyncio.Lock(), asyncio.Lock()
 
     async def reporter_sets(self, epoch: Epoch, newest_set_id: int) -> list[Sequence[Address]]:
-        """The sets of reporters that were in force at some time in `epoch`."""
+        """Return the sets of reporters that were in force at some time in `epoch`."""
         async with self._reading_sets:
             if newest_set_id != self._newest_set_id:
                 events = await self._oracle.events(
@@ -59,7 +59,7 @@ class ChipHistory:
         ]
 
     async def spec(self, cluster_id: ClusterId, epoch: int) -> tuple[ClusterSpec, int]:
-        """The specification in force in `epoch`, and its first epoch."""
+        """Return the specification in force in `epoch`, and the epoch when it took effect."""
         found = self._specs.get((cluster_id, epoch))
         if found is None:
             found = await self._registry.spec_at(cluster_id, epoch)
@@ -69,7 +69,7 @@ class ChipHistory:
         return found
 
     async def standing(self, claims: Iterable[Claim], epoch: Epoch) -> dict[str, list[Claim]]:
-        """The valid claims to each contested chip in `epoch`, by the chip's identifier (PDI)."""
+        """Map each contested chip's identifier (PDI) to the claims that are valid in `epoch`."""
         by_chip = contested(claims)
         clusters = {claim.cluster_id for listed in by_chip.values() for claim in listed}
         listings = {cluster_id: await self.listings(cluster_id, epoch) for cluster_id in clusters}

@@ -1,4 +1,4 @@
-"""Wrappers of the contracts for clusters, their figures, shares and income."""
+"""Wraps the contracts that hold clusters and their figures, shares and income."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class ClusterRegistry(Contract):
     async def scheduled_spec(
         self, cluster_id: int, *, block: At = "latest"
     ) -> tuple[ClusterSpec, int] | None:
-        """The scheduled specification and its first epoch; None if there is none."""
+        """Read the scheduled specification and its first epoch, or None if there is none."""
         spec, from_epoch = await self.read_all("scheduledSpec", cluster_id, block=block)
         return (cluster_spec(spec), from_epoch) if from_epoch else None
 
@@ -92,7 +92,7 @@ class MetricsOracle(Contract):
         return ReportRecord(*await self.read("report", root, block=block))
 
     async def reporters(self, *, block: At = "latest") -> tuple[Address, ...]:
-        """The reporters in the chain's order, in which they take turns as proposers."""
+        """List the reporters in the order in which they take turns to propose reports."""
         return tuple(await self.read("reporters", block=block))
 
     async def reporter_set_id(self, *, block: At = "latest") -> int:
@@ -105,11 +105,11 @@ class MetricsOracle(Contract):
         return int(await self.read("disputeWindowSeconds", block=block))
 
     async def reporter_set_until(self, set_id: int, *, block: At = "latest") -> int:
-        """The Unix time at which the oracle stops accepting this reporter set's reports."""
+        """Read the Unix time at which the oracle stops accepting this reporter set's reports."""
         return int(await self.read("reporterSetUntil", set_id, block=block))
 
     async def report_digest(self, header: ReportHeader, figures: Sequence[int]) -> bytes:
-        """The digest that reporters sign, computed by the contract."""
+        """Ask the contract for the digest that reporters sign."""
         return bytes(await self.read("reportDigest", astuple(header), list(figures)))
 
     def encode_post_report(
@@ -118,14 +118,14 @@ class MetricsOracle(Contract):
         return self.encode("postReport", astuple(header), list(figures), signatures)
 
     async def finalizable(self, cluster_id: int, limit: int, *, block: At = "latest") -> int:
-        """The number of epochs that `finalize` would finalise now."""
+        """Count the epochs that `finalize` would finalise now."""
         return int(await self.read("finalize", cluster_id, limit, block=block))
 
     def encode_finalize(self, cluster_id: int, limit: int) -> bytes:
         return self.encode("finalize", cluster_id, limit)
 
     async def posted_call(self, tx_hash: bytes) -> PostedCall | None:
-        """Decode a transaction's `postReport` arguments; None if it called something else."""
+        """Decode a transaction's `postReport` arguments. Return None for any other call."""
         calldata = await self.client.calldata(tx_hash, self.address)
         arguments = calldata and self.abi.functions["postReport"].decode_arguments(calldata)
         if not arguments:
@@ -186,12 +186,12 @@ class ClusterShare(Contract):
         return Address(await self.read("payeeOf", owner, block=block))
 
     async def successor_of(self, lost: Address, *, block: At = "latest") -> Address | None:
-        """The wallet that replaced a lost one; None if it was not replaced."""
+        """Read the wallet that replaced the wallet `lost`, or None if none did."""
         successor = await self.read("successorOf", lost, block=block)
         return None if successor == ZERO_ADDRESS else Address(successor)
 
     async def would_claim(self, owner: Address, *, block: At = "latest") -> int:
-        """The amount that a claim of `owner` would pay now. Raises ContractReverted."""
+        """Simulate a claim by `owner`, and return the amount paid. Raises ContractReverted."""
         data = self.encode_claim_for(owner)
         answer = await self.client.call(self.address, data, sender=owner, block=block)
         return int(self.abi.functions["claimFor"].decode(answer)[0])
@@ -255,7 +255,7 @@ class IdentityRegistry(Contract):
         return bool(await self.read("canReceive", wallet, block=block))
 
     async def attestation_of(self, wallet: Address, *, block: At = "latest") -> Attestation | None:
-        """A wallet's attestation; None if it never had one."""
+        """Read a wallet's attestation, or None if the wallet never had one."""
         attestation = Attestation(*await self.read("attestationOf", wallet, block=block))
         return attestation if any(attestation.investor_id) else None
 

@@ -51,11 +51,11 @@ _log = structlog.get_logger(__name__)
 PATH: Final = "/platform.json"
 
 MAX_ENTRIES: Final = 1_000
-"""The limit for each kind of service."""
+"""The maximum number of announcements for each kind of service."""
 
 POLL_SECONDS: Final = 60.0
 _INCOMPLETE_SECONDS: Final = 10.0
-"""The pause between refreshes while any reporter's URL is unknown."""
+"""The seconds between refreshes while any reporter's URL is unknown."""
 
 _PARALLEL: Final = 4
 
@@ -150,7 +150,7 @@ class Directory:
         self.reporter_urls[:] = dict.fromkeys(self.reporters.values())
 
     async def follow(self, after: Callable[[], Awaitable[None]] | None = None) -> None:
-        """Refresh until cancelled, and call `after` each time."""
+        """Refresh repeatedly until cancelled, and call `after` after each refresh."""
         while True:
             try:
                 await self.refresh()
@@ -171,7 +171,7 @@ class Directory:
             raise PeerUnavailable(host_of(self.url), reason_of(error)) from error
 
     def _parse(self, content: bytes) -> list[Announcement]:
-        """Parse a platform file. Malformed entries, such as a later release's, are skipped."""
+        """Parse a platform file. Skip entries that cannot be parsed, such as a later release's."""
         document = parse_object(parse_json(content, "the platform file"), "the platform file")
         found = []
         for entry in parse_list(document.get("services", []), "services")[: 3 * MAX_ENTRIES]:

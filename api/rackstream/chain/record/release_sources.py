@@ -32,7 +32,7 @@ class ReleaseSources:
     standard_input: Mapping[str, Any]
 
     def path_of(self, contract: str) -> str:
-        """A contract's file, as in `contracts/access/Authority.sol`."""
+        """Return the path of a contract's file, such as `contracts/access/Authority.sol`."""
         (path,) = (
             path
             for path in self.standard_input["sources"]
@@ -49,7 +49,7 @@ class ReleaseSources:
 def collect(
     root: Path, contracts: Iterable[str], compiler_version: str, settings: Mapping[str, Any]
 ) -> ReleaseSources:
-    """Collect these contracts' source files and imports from a checkout. `settings` are solc's."""
+    """Collect these contracts' sources and imports from a checkout. `settings` are for solc."""
     paths = [
         path.relative_to(root).as_posix()
         for name in contracts
@@ -60,7 +60,7 @@ def collect(
 
 
 def save(sources: ReleaseSources, release: str) -> Path:
-    """Write the sources of a release; returns the file's path."""
+    """Write the sources of a release to a file, and return the file's path."""
     document = {"compilerVersion": sources.compiler_version, "input": sources.standard_input}
     path = _file_of(release)
     path.write_bytes(lzma.compress(json.dumps(document).encode()))
@@ -80,7 +80,7 @@ def _file_of(release: str) -> Path:
 def _input_of(
     paths: Iterable[str], read: Callable[[str], str], settings: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """The standard JSON input with these files and all that they import."""
+    """Build solc's standard JSON input for these files and all the files that they import."""
     remappings = [remapping.split("=") for remapping in settings["remappings"]]
 
     def imported(importer: str, target: str) -> str:

@@ -1,4 +1,4 @@
-"""The old spellings of `rackstream loan` and `rackstream consent`."""
+"""Defines the old names of the commands `rackstream loan` and `rackstream consent`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def sweep_cash(run: Run, is_on: bool, **options: Any) -> None:
 async def consent(
     run: Run, cluster_id: int, call_id: str | None, objects: bool, **changes: Any
 ) -> None:
-    """Agree or object to a proposed change. Without options, list the pending proposals."""
+    """Agree to a proposed change, or object to it. Without options, list the pending proposals."""
     chosen = sum(value is not None for value in (call_id, *changes.values()))
     if chosen > 1:
         raise click.UsageError("choose one call: --call or one proposal")

@@ -1,4 +1,4 @@
-"""Old spellings of `rackstream platform` and `rackstream dev`."""
+"""Defines the old names of the commands `rackstream platform` and `rackstream dev`."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def deploy(account: str | None, deployments: str | None, **options: Any) -> None
 @click.option("--resume", is_flag=True, help="End the pause.")
 @yes_option
 async def pause(run: Run, hours: int | None, resume: bool) -> None:
-    """Pause incoming money, or end the pause. Without an option: show what is paused."""
+    """Pause incoming money, or end the pause. Without an option, show what is paused."""
     if resume and hours is not None:
         raise click.UsageError("--hours and --resume exclude each other")
     if hours is not None:

@@ -1,1 +1,1 @@
-"""The demo: its scenario, the equations that check it, and its reports."""
+"""Defines the demo's scenario, the equations that check its results, and its reports."""

@@ -46,7 +46,7 @@ from rackstream.types import Address, Epoch
 
 @dataclass(frozen=True)
 class HolderResult:
-    """A holder's income in 10⁻⁶ dollars, including that of shares pledged for a loan."""
+    """A holder's income in 10⁻⁶ dollars, including the income of shares pledged for a loan."""
 
     name: str
     address: Address

@@ -1,4 +1,4 @@
-"""A lease and its history. Ranges of hours include `from_epoch` and exclude `until_epoch`."""
+"""Models a lease and its history. A range of hours includes `from_epoch`, but not `until_epoch`."""
 
 from __future__ import annotations
 
@@ -95,13 +95,13 @@ class GpuLease:
 
     @property
     def refunded_usd6(self) -> int:
-        """The refunds to all holders of the lease, including those whose transfer failed."""
+        """The total refunded to the lease's holders, including refunds whose transfer failed."""
         at_end = self.early_end.refund_usd6 if self.early_end else 0
         return at_end + sum(part.refund_usd6 for part in self.settlements)
 
     @property
     def earned_usd6(self) -> int:
-        """The cluster's earnings: rent, and the fee for an early end."""
+        """The cluster's earnings from the lease: the rent, plus any fee for ending it early."""
         at_end = self.early_end.fee_usd6 if self.early_end else 0
         return at_end + sum(part.earned_usd6 for part in self.settlements)
 
@@ -111,7 +111,7 @@ class GpuLease:
         return self.gpus * self.price_usd6_per_gpu_hour * hours
 
     def unsettled_before_usd6(self, epoch: int) -> int:
-        """The rent of the unsettled hours before `epoch`."""
+        """Return the rent of the unsettled hours before `epoch`."""
         return self.held_usd6 - self.rent_from_usd6(epoch)
 
     def end_refund_down_usd6(self, epoch: int) -> int:

@@ -61,9 +61,9 @@ class Place(StrEnum):
     """Where a part of a traced payment is now."""
 
     DUE = "due"
-    """Charged but not collected, or authorised but not paid."""
+    """The amount is charged but not collected, or authorised but not paid."""
     PENDING = "pending"
-    """Settled, but its gateway has not reported the usage yet."""
+    """The payment is settled, but its gateway has not reported the usage yet."""
     UNSWEPT = "unswept"
     """Paid by a direct stablecoin transfer to the cluster's address, and not yet moved on."""
     CREDIT = "credit"
@@ -71,24 +71,24 @@ class Place(StrEnum):
     PLATFORM = "platform"
     ROYALTY = "royalty"
     STABLECOIN = "stablecoin"
-    """The stablecoin's transfer fee."""
+    """The stablecoin took the amount as its transfer fee."""
     DEFERRED = "deferred"
-    """Collected, but the waterfall rejected the transfer. The cluster is still owed the money."""
+    """The amount is collected, but the waterfall rejected it. The cluster is still owed it."""
     UNDISTRIBUTED = "undistributed"
     ESCROW = "escrow"
-    """Set aside for operating cost that is not final."""
+    """The amount is set aside for an operating cost that is not final yet."""
     OPERATOR = "operator"
-    """Final operating cost."""
+    """The amount covers an operating cost that is final."""
     TRANCHE = "tranche"
     RESERVE = "reserve"
     DRAWN = "drawn"
-    """Drawn from the reserve for hardware."""
+    """The amount was drawn from the hardware reserve."""
     WAITING = "waiting"
-    """Assigned to holders, but not streaming yet."""
+    """The amount is assigned to the holders, but its payout has not started yet."""
     STREAMING = "streaming"
-    """Still to be streamed to whoever holds shares at that time."""
+    """The payout has started, and this amount will go to whoever holds shares when it is due."""
     HOLDER = "holder"
-    """Earned by a holder."""
+    """A holder has earned the amount."""
 
 
 PLACES: Final[Mapping[Place, str]] = {
@@ -238,7 +238,7 @@ class PaymentTrace:
         return receipt.promised_usd6 if receipt.has_own_payment else receipt.charge_usd6
 
     def __post_init__(self) -> None:
-        """Raises Incoherent if the parts do not add up to the payment."""
+        """Raise Incoherent if the parts do not add up to the payment."""
         total = sum((part.amount for part in self.parts), Fraction(0))
         if total != self.paid_usd6:
             raise Incoherent(

@@ -62,7 +62,7 @@ class Sequences:
         return any(run.first <= sequence <= run.last for run in self.runs)
 
     def through_before(self, sequence: int) -> int:
-        """Return `through_ms` of the last stored run that ends before `sequence`; 0 without one."""
+        """Return `through_ms` of the last stored run that ends before `sequence`, or 0 if none."""
         return next((run.through_ms for run in reversed(self.runs) if run.last < sequence), 0)
 
     def add(self, sequence: int, through_ms: int) -> None:

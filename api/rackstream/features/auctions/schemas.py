@@ -1,4 +1,4 @@
-"""JSON models of auctions, for the REST API and for `--json`."""
+"""Defines the JSON models of auctions, for the REST API and for `--json`."""
 
 from __future__ import annotations
 

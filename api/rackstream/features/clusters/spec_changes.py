@@ -65,7 +65,7 @@ class Change:
         return True
 
     def describe(self, verb: str = "changes") -> list[str]:
-        """Describe the change: its start, then a line for each field."""
+        """Describe the change, with one line for its start time and one for each changed field."""
         start = utc(epoch_start(self.from_epoch))
         return [
             f"cluster {self.cluster_id} {verb} from {start} on:",

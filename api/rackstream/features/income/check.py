@@ -56,7 +56,7 @@ def title_of(check: IncomeCheck) -> str:
 
 
 def describe_check(check: IncomeCheck) -> str:
-    """Describe the result, its figures and its benchmark, without guessing at causes."""
+    """Describe the check's result, figures and benchmark, without guessing at causes."""
     if check.yardstick is None:
         return _NO_YARDSTICK
     if not check.days:

@@ -1,4 +1,4 @@
-"""Tables of clusters, their income and their hours, and of portfolios."""
+"""Builds the terminal's tables of clusters, their income, their hourly figures, and portfolios."""
 
 from __future__ import annotations
 

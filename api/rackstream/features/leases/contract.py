@@ -1,4 +1,4 @@
-"""The typed wrapper of the Leases contract."""
+"""Wraps the Leases contract in typed methods."""
 
 from __future__ import annotations
 

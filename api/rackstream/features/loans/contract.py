@@ -1,4 +1,4 @@
-"""Typed calls and structs of a Facility. Amounts are in 10⁻⁶ dollars."""
+"""Wraps a Facility, the contract of one loan, in typed methods. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rackstream.chain.contracts import At, Contract
 from rackstream.types import Address
 
 MIN_DEFAULT_USD6: Final = 10_000_000
-"""A loan with a smaller debt is never in default. Mirrors Auction.MIN_DEFAULT_USD6."""
+"""The smallest debt with which a loan can be in default. Mirrors `Auction.MIN_DEFAULT_USD6`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class Facility(Contract):
         return int(await self.read("serviceDueUsd6", second, block=block))
 
     async def lendable(self, *, block: At = "latest") -> tuple[int, LendingLimit]:
-        """The amount that can be lent now, and the rule that limits it."""
+        """Read the amount that can be lent now, and the rule that limits it."""
         amount, limit = await self.read_all("lendable", block=block)
         return int(amount), LendingLimit(limit)
 
@@ -104,7 +104,7 @@ class Facility(Contract):
         return int(await self.read("convertToAssets", vault_shares, block=block))
 
     async def claimable_usd6(self, lender: Address, *, block: At = "latest") -> int:
-        """The amount that `lender` can claim now. The result ignores whether `lender` is frozen."""
+        """Read the amount that `lender` can claim now, ignoring whether `lender` is frozen."""
         return int(await self.read("claimableUsd6", lender, block=block))
 
     async def claimed_usd6(self, lender: Address, *, block: At = "latest") -> int:

@@ -1,4 +1,4 @@
-"""Loans as tables for the terminal."""
+"""Formats loans as tables for the terminal."""
 
 from __future__ import annotations
 

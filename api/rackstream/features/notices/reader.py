@@ -126,13 +126,13 @@ class NoticeReader:
 
     @cached()
     async def _lock_ups(self, block: Block, share: Address) -> list[int]:
-        """The ends of the lock-ups in force, as Unix seconds."""
+        """List the Unix times, in seconds, at which the current lock-ups end."""
         limits = await self._platform.identity.read("limitsOf", share, block=block.number)
         ends = (day * SECONDS_A_DAY for day in limits.lockedUntilDay)
         return [end for end in ends if end > block.time]
 
     async def read(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
-        """The cluster's notices, the most urgent first."""
+        """List the cluster's notices, the most urgent first."""
         block, cluster_id = reading.block, reading.known(cluster_id)
         cluster, offering, change, operation = await asyncio.gather(
             reading.cluster(cluster_id),
@@ -151,7 +151,7 @@ class NoticeReader:
         return by_urgency(messages.without_superseded(notices))
 
     async def sale(self, block: Block, cluster_id: ClusterId) -> Sale | None:
-        """The cluster's Auction; None if it has none, or it cannot be read."""
+        """Read the cluster's auction. Return None if there is none, or if it cannot be read."""
         if await self.offerings.at(block, cluster_id) is None:
             return None
         return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
@@ -236,5 +236,5 @@ class NoticeReader:
 async def read_terms(
     platform: Platform, cluster_ids: Iterable[int], party: Party | None = None
 ) -> list[str]:
-    """Read the notices and protections that a command shows in its review."""
+    """Read the notices and protections that a command shows before the user confirms."""
     return await NoticeReader(platform).terms(cluster_ids, party)

@@ -21,7 +21,8 @@ CREATION_EVENTS: Final = {
     "Facility": "AuthorityUpdated",
     "HolderGovernor": "LateQuorumVoteExtensionSet",
 }
-"""Maps a contract to an event that its constructor emits, which identifies the deployment."""
+"""Maps a contract to an event from its constructor, which reveals the transaction that created
+it."""
 
 
 class OfferingState(IntEnum):
@@ -102,7 +103,7 @@ class Office(IntEnum):
     TRUSTEE = 1
     LEAD_AGENT = 2
     HOLDERS = 3
-    """This office exists since release 0.4.0."""
+    """The holders, who have been an office since release 0.4.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +117,7 @@ class Consent:
 
     @property
     def lapses_at(self) -> int:
-        """The Unix second at which the answer expires (Vehicle.CONSENT_SECONDS)."""
+        """The Unix time at which this answer expires (see `Vehicle.CONSENT_SECONDS`)."""
         return self.given_at + 120 * SECONDS_A_DAY
 
 
@@ -171,7 +172,7 @@ class Vehicle(Contract):
         return tuple(await self.read("facilities", block=block))
 
     async def test_ends_with(self, *, block: At = "latest") -> int:
-        """The last epoch of the running acceptance test; 0 before the cluster is live."""
+        """Read the last epoch of the running acceptance test. It is 0 until the cluster is live."""
         return int(await self.read("testEndsWith", block=block))
 
     async def lead_agent(self, *, block: At = "latest") -> tuple[Address | None, bool]:
@@ -189,7 +190,7 @@ class Vehicle(Contract):
 
 
 async def offered_by(platform: Platform, cluster_id: int, block: At = "latest") -> Vehicle | None:
-    """The Vehicle that offered a cluster's shares; None if they were never offered."""
+    """Find the Vehicle that offered a cluster's shares, or None if they were never offered."""
     if (offering := platform.find(Offering)) is None:
         return None
     address = (await offering.totals_of(cluster_id, block=block)).vehicle

@@ -61,7 +61,7 @@ class RegisteredModel:
 
 @dataclass(frozen=True, slots=True)
 class Royalties:
-    """Royalties: `earned_usd6` is for one model, `owed_usd6` for all models of the same payee."""
+    """The royalties that one model has earned, and those owed to its payee for all models."""
 
     earned_usd6: int
     owed_usd6: int
@@ -117,7 +117,7 @@ async def find_model(platform: Platform, owner: Address, name: str) -> Registere
 
 
 async def read_model(platform: Platform, owner: Address, name: str) -> RegisteredModel:
-    """The model that `owner` registered under this name. Raises NotFound."""
+    """Read the model that `owner` registered under this name. Raises NotFound."""
     model = await find_model(platform, owner, name)
     if model is None:
         raise NotFound(f"{owner} has not registered the model {name!r}", value=name)
@@ -142,7 +142,7 @@ def statement_domain(platform: Platform) -> Eip712Domain:
 
 
 async def trace_payment(platform: Platform, proven: ProvenReceipt) -> PaymentTrace:
-    """Trace a receipt's payment up to the newest block. Raises as `PaymentTracer.trace`."""
+    """Trace a receipt's payment up to the newest block. See `PaymentTracer.trace` for errors."""
     return await PaymentTracer(platform).trace(proven)
 
 

@@ -1,4 +1,4 @@
-"""Reads daily rates from the ECB's reference rates, or from an exchange's daily candles."""
+"""Reads daily exchange rates from a file of ECB reference rates or of an exchange's candles."""
 
 from __future__ import annotations
 
@@ -131,7 +131,7 @@ def _pair(text: str, code: str) -> tuple[str, str] | None:
 
 
 def _rates(cells: Sequence[tuple[int, str]], key: str, rows: Rows) -> dict[int, Fraction]:
-    """Parse a column of rates, by row number. Skips cells such as "N/A"."""
+    """Parse a column into a map from row number to rate. Skip cells such as "N/A"."""
     name = rows.place(key).name.strip()
     given = [(row, text) for row, text in cells if not has_no_reading(text.strip())]
     amounts = parse_amounts(given, name, rows.separator, rows.layout, is_rounded_to_nearest=True)

@@ -12,7 +12,7 @@ from typing import Final
 from rackstream.formatting import UNIT
 
 DECIMALS: Final = 8
-"""Decimal places of converted amounts: enough for one satoshi."""
+"""The number of decimal places in converted amounts. It is enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
 """The maximum age of a rate that converts today's amounts. It allows for Easter, when the ECB
@@ -66,7 +66,7 @@ class DailyRates:
         return total
 
     def format(self, amount: Decimal | None) -> str:
-        """Format an amount for people. The ECB's currencies are rounded down to two decimals."""
+        """Format an amount for display. The ECB's currencies are rounded down to two decimals."""
         if amount is None:
             return MISSING
         shown = amount - amount % Decimal("0.01") if self.is_ecb else amount
@@ -83,7 +83,7 @@ def is_ecb_closed(day: date) -> bool:
 
 
 def _easter(year: int) -> date:
-    """Easter Sunday by Gauss's rule, in Lichtenberg's form."""
+    """Compute the date of Easter Sunday with Lichtenberg's version of Gauss's algorithm."""
     century, golden = year // 100, year % 19
     skipped = (3 * century + 3) // 4
     moon = (19 * golden + 15 + skipped - (8 * century + 13) // 25) % 30

@@ -1,4 +1,4 @@
-"""`rackstream reporter` and `rackstream dispute`."""
+"""Defines the commands `rackstream reporter` and `rackstream dispute`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ reporter = Noun("reporter", "Register reporters, and verify their figures.")
 dispute = Noun("dispute", "Dispute posted figures, and settle disputes.")
 
 PROOFS: Final = {"hardware": (), "root": ("url",), "energy": ("url", "gpu")}
-"""The options that each proof needs."""
+"""Maps each kind of proof to the command-line options that it needs."""
 
 WINDOW: Final = click.IntRange(0, 86_400)
 
@@ -39,7 +39,7 @@ allow_stale_option = click.option(
 
 @reporter.reads("list")
 async def list_reporters(run: Run) -> None:
-    """Show the active set of reporters, the scheduled one, and the dispute window."""
+    """Show the active and the scheduled set of reporters, and the dispute window."""
     from rackstream.features.reporters import messages, reader
 
     reporters = await reader.read_set(run.platform)
@@ -49,7 +49,7 @@ async def list_reporters(run: Run) -> None:
 @reporter.reads("view", has_account=True)
 @click.argument("operator", type=Wallet(), required=False)
 async def view_operator(run: Run, operator: Address | None) -> None:
-    """Show the key and bond of a reporter's operator. Default: your account."""
+    """Show the key and bond of a reporter's operator, by default those of your account."""
     from rackstream.features.reporters import messages, reader
 
     entry = await reader.read_operator(run.platform, operator or run.address)
@@ -168,7 +168,7 @@ async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
 
 @sets.sends("activate", signer="anybody")
 async def activate_set(run: Run) -> None:
-    """Activate the scheduled set and the new keys that are due."""
+    """Activate the scheduled set of reporters, and any new reporter keys that are due."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.activate_set(run.platform, run.address))
@@ -177,7 +177,7 @@ async def activate_set(run: Run) -> None:
 
 @sets.sends("cancel", signer="the oracle admin")
 async def cancel_set(run: Run) -> None:
-    """Cancel the scheduled set."""
+    """Cancel the scheduled set of reporters."""
     from rackstream.features.reporters.plans import reporters
 
     await run.send(await reporters.cancel_set(run.platform, run.address))
@@ -188,7 +188,7 @@ async def cancel_set(run: Run) -> None:
 @cluster_argument
 @epoch_option
 async def view_case(run: Run, cluster_id: int, epoch: int) -> None:
-    """Show an epoch's pending figures, or their dispute."""
+    """Show an epoch's pending figures, or the dispute about them."""
     from rackstream.features.reporters import messages, reader
 
     case = await reader.read_case(run.platform, cluster_id, epoch)
@@ -329,7 +329,7 @@ async def prove_equivocation(run: Run, evidence: Path) -> None:
 @dispute.sends("pay-rewards", signer="anybody")
 @click.argument("wallet", type=Wallet(), required=False)
 async def pay_rewards(run: Run, wallet: Address | None) -> None:
-    """Pay out a wallet's rewards and returned bonds. Default: yours."""
+    """Pay out the rewards and returned bonds of a wallet, by default your own."""
     from rackstream.features.reporters.plans import disputes
 
     wallet = wallet or run.address

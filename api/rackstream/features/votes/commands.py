@@ -1,4 +1,4 @@
-"""`rackstream vote`."""
+"""Defines the command `rackstream vote`, with which holders propose changes and vote on them."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ async def list_proposals(run: Run, cluster_id: int) -> None:
 @vote.reads("waiting", has_account=True)
 @click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
 async def waiting(run: Run, owner: Address | None) -> None:
-    """List the proposals on which an address has yet to vote. Default: your account."""
+    """List the proposals on which an address, by default your own, has not voted yet."""
     from rackstream.features.votes.messages import describe_waiting
     from rackstream.features.votes.reader import VoteReader
     from rackstream.features.votes.schemas import due_votes_answer
@@ -74,7 +74,7 @@ async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
 @vote.sends("undelegate", signer="the holder")
 @cluster_argument
 async def undelegate(run: Run, cluster_id: int) -> None:
-    """End your delegation, which makes transfers cheaper. Running votes are not affected."""
+    """Stop delegating your votes, to make transfers cheaper. Open votes are not affected."""
     from rackstream.chain.contracts import ZERO_ADDRESS
     from rackstream.features.votes import plans
 

@@ -26,7 +26,7 @@ KEPT_SECONDS: Final = 600
 """How long a client can retry a request. OpenAI's clients give up after ten minutes."""
 
 MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
-"""Longer streams are not cached."""
+"""The size in bytes of the longest stream that is cached."""
 
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
@@ -107,7 +107,7 @@ class Claim:
             self.keep(bytes(sent), content_type, headers)
 
     def release(self) -> None:
-        """Let the next request with this name proceed. Later calls have no effect."""
+        """Let the next request with the same `name` proceed. Calling this again has no effect."""
         turn, self._turn = self._turn, None
         if turn is not None:
             self._answers.end(self.name, turn)
@@ -122,7 +122,7 @@ class _Turn:
 
 
 class RecentAnswers:
-    """A cache of the answers of the last KEPT_SECONDS, limited to `max_bytes`."""
+    """A cache that keeps each answer for `KEPT_SECONDS`, and holds at most `max_bytes` in total."""
 
     def __init__(
         self, max_bytes: int = _MAX_BYTES, now: Callable[[], float] = time.monotonic
@@ -135,7 +135,7 @@ class RecentAnswers:
         self._turns: dict[RequestName, _Turn] = {}
         self._payers: dict[Address, float] = {}
         self.served: OrderedDict[bytes, float] = OrderedDict()
-        """The times at which this process served requests, by receipt, oldest first."""
+        """Maps each receipt to the time when this process served its request, oldest first."""
 
     async def claim(self, name: RequestName, request_hash: Digest) -> Claim:
         """Wait until no other attempt at this request is being served.

@@ -1,4 +1,4 @@
-"""The interface that all payment methods implement, and the writer of receipts."""
+"""Defines the interface that all payment methods implement, and the class that writes receipts."""
 
 from __future__ import annotations
 

@@ -76,7 +76,7 @@ class Prompt(NamedTuple):
         return TEMPLATE_TOKENS + MESSAGE_TOKENS * self.messages
 
     def min_tokens(self, count: CountTokens | None) -> int:
-        """Count the input tokens without the chat template. Without a tokenizer, estimate low."""
+        """Count the input tokens, excluding the chat template. If `count` is None, estimate low."""
         if count is None:
             return self.ids + sum(map(len, self.texts)) // _CHARS_PER_TOKEN
         return self.ids + sum(map(count, self.texts))
@@ -274,7 +274,7 @@ class Meter:
         return self._usage(_Choice.so_far)
 
     def total(self) -> Usage:
-        """The billable usage of everything that was delivered."""
+        """Return the billable usage of everything that was delivered."""
         if self._total is None:
             self._total = self._usage(_Choice.total)
         return self._total

@@ -43,14 +43,14 @@ expired keys and quotes."""
 
 _SERVICE: Final = "gateway"
 _ANSWER_SECONDS: Final = 20.0
-"""The time that a model server gets to write one token."""
+"""The number of seconds within which a model server must generate one token."""
 
 _PREFIX: Final = "RACKSTREAM_GATEWAY_"
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The settings and contracts of the gateway to check."""
+    """The settings and contracts of the gateway that is being checked."""
 
     settings: GatewaySettings
     account: Address

@@ -74,13 +74,13 @@ class Group(click.Group):
         return super().resolve_command(ctx, args)
 
     def suggestions(self, ctx: click.Context, name: str) -> list[str]:
-        """The full commands that a mistyped name may have meant."""
+        """List the full commands that the user may have meant by a mistyped name."""
         similar = get_close_matches(name, self.list_commands(ctx), n=2)
         return [f"{ctx.command_path} {other}" for other in similar]
 
 
 class Verb(click.Command):
-    """A command that uses a chain. `own` lists its parameters, without the shared ones."""
+    """A command that uses a chain. `own` lists the parameters that are specific to it."""
 
     def __init__(self, name: str, action: Action, needs: Needs) -> None:
         self.action, self.needs = action, needs
@@ -119,7 +119,7 @@ class Verb(click.Command):
 
 
 class Noun(Group):
-    """A group of commands, such as `trade`. Declare them with `reads` and `sends`."""
+    """A group of commands, such as `trade`. Declare its commands with `reads` and `sends`."""
 
     def __init__(self, name: str, summary: str) -> None:
         super().__init__(name, help=summary, context_settings=SETTINGS)
@@ -133,7 +133,7 @@ class Noun(Group):
     def reads(
         self, name: str, *, has_account: bool = False, check: Check = "code"
     ) -> Callable[[Action], Verb]:
-        """Declare a verb that sends nothing. With `has_account`, it takes `--account`."""
+        """Declare a command that sends no transaction. `has_account` adds `--account` to it."""
         return self._verb(name, Needs(has_account=has_account, check=check))
 
     def sends(

@@ -67,7 +67,7 @@ class InputFile(click.Path):
 
 
 class UtcTime(click.ParamType):
-    """A date, or a date and time, in UTC, converted to the Unix second."""
+    """A date, or a date and time, in UTC. It is converted to Unix time in seconds."""
 
     name = "date"
 
@@ -98,7 +98,7 @@ class Reference(click.ParamType):
 
 
 class Wallet(click.ParamType):
-    """An address, or the alias of an account (TEST::n on a local chain)."""
+    """An address, or an account's alias, such as `TEST::1` on a local chain."""
 
     name = "address|alias"
 
@@ -134,7 +134,7 @@ epoch_option: Final = click.option("--epoch", type=ID, required=True, help=EPOCH
 again_option: Final = click.option(
     "--again", is_flag=True, help="Do it even if you did the same before."
 )
-"""`--again` sends a plan even if it repeats an earlier action (`done_before`)."""
+"""The option `--again`, which sends a plan even if it repeats an earlier action (`done_before`)."""
 
 json_option: Final = click.option(
     "--json", "is_json", is_flag=True, help="Print the result as JSON."

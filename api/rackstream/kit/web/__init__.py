@@ -1,1 +1,1 @@
-"""The building blocks of the features' pages, wallet routes and REST routes."""
+"""Provides the building blocks for the features' pages, wallet routes and REST routes."""

@@ -1,4 +1,4 @@
-"""Writes figures as the pages show them. All times are UTC."""
+"""Formats figures for the web pages. All times are in UTC."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def span(seconds: int) -> str:
 
 
 def mills(tenths_of_a_cent: int) -> str:
-    """Format tenths of a cent, such as 62.7¢."""
+    """Format an amount given in tenths of a cent. For example, 627 becomes 62.7¢."""
     return f"{tenths_of_a_cent // 10}.{tenths_of_a_cent % 10}¢"
 
 

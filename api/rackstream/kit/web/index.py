@@ -1,4 +1,4 @@
-"""The index of past events. Only a server with a database has one."""
+"""Gives routes access to the index of past events. Only a server with a database has the index."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The public endpoints: each parses the request, calls one function and builds the response."""
+"""Defines the public endpoints. Each parses the request, calls one function and builds the
+response."""
 
 from __future__ import annotations
 
@@ -37,7 +38,7 @@ EpochPath = Annotated[
 
 
 def reporter_of(request: Request) -> Reporter:
-    """The application's reporter. Raises NotStarted while it is starting."""
+    """Return the application's reporter. Raises NotStarted while it is starting."""
     reporter: Reporter = request.app.state.reporter
     reporter.require_started()
     return reporter

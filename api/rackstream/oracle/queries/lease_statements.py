@@ -37,7 +37,7 @@ from rackstream.types import ClusterId, Epoch, GpuId, Signature
 _log = structlog.get_logger(__name__)
 
 MAX_STATED_HOURS: Final = 7 * 24
-"""The maximum hours in one statement. Longer periods take several."""
+"""The maximum number of hours in one statement. A longer period needs several statements."""
 
 _MEASURE_SECONDS: Final = 10.0
 

@@ -28,7 +28,7 @@ class NodeQueries:
     async def page(
         self, cluster_id: ClusterId, root: Digest, offset: int, limit: int
     ) -> NodeStates:
-        """List a page of a manifest's machines. Raises GpuSetUnknown or StoreUnavailable."""
+        """List one page of the machines in a manifest. Raises GpuSetUnknown or StoreUnavailable."""
         table = await self._manifests.table(cluster_id, root)
         if len(table) <= LARGE_GPUS:
             census = await self._count(cluster_id, table)

@@ -13,7 +13,7 @@ from rackstream.types import CLOSE_SECONDS, ClusterId, Epoch
 
 
 def deadline_ms(epoch: Epoch) -> int:
-    """The time until which reporters wait for an epoch's batches."""
+    """Return the Unix time in milliseconds until which reporters wait for an epoch's batches."""
     return (epoch_end(epoch) + CLOSE_SECONDS) * 1_000
 
 

@@ -128,7 +128,7 @@ class Ingest:
         self._listeners.append(listener)
 
     async def close(self, clusters: Collection[ClusterId], epoch: Epoch) -> None:
-        """Stop accepting samples up to `epoch`, because this reporter is signing that report."""
+        """Stop accepting samples up to `epoch`, because this reporter is signing its report."""
         await self.store.close(clusters, epoch)
 
     async def submit(self, bodies: Sequence[bytes]) -> list[Outcome]:

@@ -127,7 +127,7 @@ class ShardCloser:
     async def batch_lines(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, selection: Selection
     ) -> bytes:
-        """A shard's selected batches as signed JSON, one a line."""
+        """Return a shard's selected batches as signed JSON, one batch per line."""
         hour = await self._hour(cluster_id, epoch)
         async with self._serving:
             (stored,) = await self._load(hour, [shard])

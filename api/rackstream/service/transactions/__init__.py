@@ -1,1 +1,1 @@
-"""Signing and sending an account's transactions."""
+"""Signs and sends an account's transactions."""

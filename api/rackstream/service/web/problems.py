@@ -135,7 +135,7 @@ def problem(
 
 
 def problem_members(error: RackstreamError) -> dict[str, object]:
-    """The members of an error's problem document that do not depend on the request."""
+    """Return the members of an error's problem document that do not depend on the request."""
     members = {
         "status": int(status_of(error)),
         "code": error.code,

@@ -26,7 +26,7 @@ from rackstream.store.samples.batches import packed_row
 from rackstream.types import ClusterId, Epoch
 
 AgentKey = tuple[ClusterId, bytes]
-"""A cluster, and an agent's address."""
+"""The key of an agent, made of its cluster's id and its address."""
 
 # All processes lock in the same order, so that they do not deadlock.
 _LOCK: Final = """
@@ -197,7 +197,7 @@ class CommitStore:
             await commit._write()
 
     async def close(self, clusters: Collection[ClusterId], epoch: Epoch) -> None:
-        """Stop accepting these clusters' samples up to `epoch`, which this reporter is signing."""
+        """Stop accepting these clusters' samples up to `epoch`, whose report is being signed."""
         async with driver(self._database.writing()) as connection:
             await connection.execute(
                 "insert into signed_epochs (cluster_id, epoch) select unnest(%s::bigint[]), %s"

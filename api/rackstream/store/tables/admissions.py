@@ -1,4 +1,4 @@
-"""The tables of the admission service, and those of the web pages' sponsored gas."""
+"""Defines the tables of the admission service, and those for gas that the web pages sponsor."""
 
 from __future__ import annotations
 

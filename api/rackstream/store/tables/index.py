@@ -1,4 +1,4 @@
-"""The tables of the event index, which the web pages read."""
+"""Defines the tables of the event index, which the web pages read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deploys the contracts with the local accounts in their roles, and registers the reporters."""
+"""Deploys the contracts, gives the local accounts their roles, and registers the reporters."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ async def deploy(actors: Actors) -> None:
 
 
 async def add_market(actors: Actors) -> None:
-    """Deploy the market contracts missing from an older deployment. They need no roles."""
+    """Deploy the market contracts that an older deployment lacks. They need no roles."""
     platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
     treasury = account(dev_accounts.ADMIN).address
     for name in rollout.missing_contracts(platform):

@@ -1,4 +1,4 @@
-"""Plans a holder's claims and changes of the payee."""
+"""Plans the transactions that claim a holder's income or change the holder's payee."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from rackstream.formatting import CENT, dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
 
 MAX_CLAIMS: Final = 32
-"""The maximum number of clusters claimed in one transaction: half of HolderDesk's limit."""
+"""The maximum number of clusters claimed in one transaction. It is half of HolderDesk's limit."""
 
 MAX_CLUSTERS: Final = 1_000
 """The maximum number of clusters in one request."""
@@ -47,7 +47,7 @@ class Claims:
     steps: Sequence[Step]
     refusals: Mapping[ClusterId, ContractReverted]
     postponed: int
-    """The number of clusters with income that did not fit into this claim."""
+    """The number of clusters that have income to claim, but did not fit into this claim."""
 
 
 async def find_claims(
@@ -253,7 +253,7 @@ async def shares_of(
 
 
 async def _is_blacklisted(platform: Platform, account: Address) -> bool:
-    """Whether the stablecoin's issuer has blocked an account. False if it has no blocklist."""
+    """Whether the stablecoin's issuer has blocked an account. False if there is no blocklist."""
     if platform.deployment.stablecoin is not None:
         with suppress(ContractReverted, UndecodableAnswer):
             return await Stablecoin(platform.client, platform.deployment.stablecoin).is_blacklisted(

@@ -1,4 +1,4 @@
-"""Reads all offers of GPUs and all leases at a block, from events alone."""
+"""Reads all GPU offers and leases as of a block, using only events."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ class LeaseBook:
         return [lease for lease in self.leases.values() if not lease.is_settled]
 
     def open_offers(self, now: int) -> list[PostedLeaseOffer]:
-        """The offers that are open at the Unix time `now`, cheapest first."""
+        """List the offers that are open at the Unix time `now`, cheapest first."""
         found = (posted for posted in self.offers.values() if posted.is_open(now))
         return sorted(found, key=lambda posted: posted.offer.price_usd6_per_gpu_hour)
 
@@ -122,7 +122,7 @@ class LeaseBook:
         return max(accumulate(gpus for _, gpus in sorted(changes)), default=0)
 
     def due_usd6(self, cluster_id: ClusterId) -> int:
-        """The rent that a cluster has earned and its waterfall has not received yet."""
+        """Sum the rent that a cluster has earned but its waterfall has not received yet."""
         earned = sum(lease.earned_usd6 for lease in self.leases_in(cluster_id))
         return earned - self.passed_usd6.get(cluster_id, 0)
 

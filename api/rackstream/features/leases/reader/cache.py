@@ -22,7 +22,7 @@ class LeaseCache:
         self._curtailments = CurtailmentReader(platform)
 
     async def leases_of(self, block: Block, holder: Address) -> list[GpuLease]:
-        """The leases that an account holds, newest first."""
+        """List the leases that an account holds, newest first."""
         leases = (await self.leases(block)).leases.values()
         return [lease for lease in reversed(leases) if lease.holder == holder]
 

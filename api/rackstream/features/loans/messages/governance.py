@@ -1,4 +1,4 @@
-"""Sentences for the errors of a cluster's governor and Auction."""
+"""Explains the errors of a cluster's governor and Auction contracts to users."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ class LoanCache:
         return await self._loans(reading.block, reading.known(cluster_id))
 
     async def pending_calls(self, reading: BlockReader, cluster_id: int) -> list[PendingCall]:
-        """The proposed calls that wait for consents, or for their notice period to end."""
+        """List the proposed calls that await consent or the end of their notice period."""
         return await self._calls(reading.block, reading.known(cluster_id))
 
     @cached()

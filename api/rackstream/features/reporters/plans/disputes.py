@@ -140,7 +140,7 @@ async def pay_rewards(platform: Platform, sender: Address, account: Address) -> 
 
 
 def paid_usd6(platform: Platform, sent: Sent) -> int:
-    """Sum the rewards and bonds that a sent `pay_rewards` plan paid out."""
+    """Sum the rewards and bonds that the transactions of a `pay_rewards` plan paid out."""
     return sum(
         event.fields["amountUsd6"]
         for name in ("ReporterRegistry", "Disputes")

@@ -1,4 +1,4 @@
-"""`rackstream share`, `investor`, `application`, `pledge` and `legal-order`."""
+"""Defines the commands `share`, `investor`, `application`, `pledge` and `legal-order`."""
 
 from rackstream.features.shares.commands.applications import application
 from rackstream.features.shares.commands.investors import investor

@@ -1,4 +1,4 @@
-"""`rackstream application`: a KYC provider's decisions, sent to `rackstream admissions`."""
+"""Defines `rackstream application`, which sends KYC decisions to the admission service."""
 
 from __future__ import annotations
 

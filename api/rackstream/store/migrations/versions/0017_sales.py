@@ -1,4 +1,4 @@
-"""List sales of shares among an account's payments, including those that are indexed already."""
+"""Add sales of shares to each account's payments, including sales that are already indexed."""
 
 from __future__ import annotations
 
