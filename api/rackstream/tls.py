@@ -1,4 +1,4 @@
-"""The TLS settings that a process's httpx clients share."""
+"""Creates the TLS context that a process's httpx clients share."""
 
 from __future__ import annotations
 

@@ -85,7 +85,7 @@ class Sampler:
         self._expired_at_ms = 0
         self._release_seconds = 0.0
         self.failure: str | None = "no GPU has been read yet"
-        """Why the sampler currently cannot collect or store samples; None if it works."""
+        """The reason why the sampler cannot collect or store samples now; None if it works."""
         self.missing: tuple[str, ...] = ()
         """Messages about GPUs that have no samples because they are unreadable or unregistered."""
 

@@ -1,4 +1,5 @@
-"""`rackstream account`: keys in encrypted keystore files, which ape and the services also read."""
+"""Defines `rackstream account`, which manages keys in encrypted keystore files. Ape and the
+services can read these files too."""
 
 from __future__ import annotations
 
@@ -67,7 +68,7 @@ def import_account(alias: str, keystore: Path | None, is_json: bool) -> None:
 @account.command("list")
 @json_option
 def list_accounts(is_json: bool) -> None:
-    """List the accounts. TEST::0 to TEST::19 also exist, for local chains."""
+    """List the accounts. On local chains, you can also use TEST::0 to TEST::19."""
     from rackstream.kit.cli import accounts
 
     rows = [

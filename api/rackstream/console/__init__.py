@@ -1,1 +1,1 @@
-"""The investors' console, built on the library."""
+"""Provides the interactive console for investors, which is built on the Python library."""

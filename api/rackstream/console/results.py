@@ -1,4 +1,5 @@
-"""The data that the console's verbs return. It matches `--json`, but amounts are integers."""
+"""Defines the results of console commands. They match `--json`, except that amounts are
+integers."""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ class Shown:
 
 
 class Rows(Shown, list[dict[str, Any]]):
-    """A list of rows, as `pandas.DataFrame` takes it."""
+    """A list of rows that can be passed to `pandas.DataFrame`."""
 
 
 class Record(Shown, dict[str, Any]):
@@ -40,7 +41,7 @@ def result_of(printout: Printout) -> Rows | Record:
 
 
 def is_at_terminal() -> bool:
-    """Whether the console is interactive. It is not under `console -c`."""
+    """Whether the console is interactive. Returns False when run as `console -c`."""
     shell = getattr(builtins, "get_ipython", None)
     return shell is not None and hasattr(shell(), "prompt_for_code") and sys.stdin.isatty()
 

@@ -42,7 +42,7 @@ PORTIONS: Final = 4
 _MINING_SECONDS: Final = 60
 
 _MIN_WEI_PER_GAS: Final = 50_000_000
-"""The lowest gas price to plan with."""
+"""The lowest gas price that estimates assume."""
 
 _TYPICAL_GAS: Final = 100_000
 
@@ -124,7 +124,7 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
 
 
 async def refilled_wei(config: Config, client: ChainClient) -> int:
-    """Return the total of the last seven days' refills, which counts against the cap."""
+    """Sum the gas refills of the last seven days. This sum counts against the weekly limit."""
     refills, _, now = await _refills(config, client)
     return _of_last_week(refills, now)
 

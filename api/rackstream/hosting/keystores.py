@@ -18,7 +18,7 @@ NEXT: Final = "-next"
 REPLACED: Final = "replaced"
 
 _SCRYPT_ROUNDS: Final = 2**10
-"""Few rounds suffice, because these passwords have 256 random bits."""
+"""The number of scrypt rounds. A low number suffices, as these passwords have 256 random bits."""
 
 
 def keystore_of(folder: Path, name: str) -> Path:

@@ -128,7 +128,7 @@ class IndexComparison:
         self._metrics.different(len(self.different))
 
     def _next_different(self) -> ComparedAccount | None:
-        """The differing account that has waited longest for another comparison."""
+        """Pick the mismatched account that has waited longest to be compared again."""
         found = next(iter(self.different), None)
         if found is not None:
             self.different[found] = self.different.pop(found)

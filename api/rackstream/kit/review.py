@@ -58,7 +58,7 @@ class Review:
         return cls(plan.summary, risks, protections, details)
 
     def lines(self) -> Iterator[str]:
-        """The review's lines for a terminal, without the details."""
+        """Return the review as lines for a terminal, without the details."""
         if self.summary:
             yield f"{self.summary.title}: {cents(self.summary.usd6)}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)

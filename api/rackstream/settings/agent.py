@@ -73,7 +73,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Folder for unsent batches (the outbox). It must survive restarts, and must not be shared."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """The clock to use: system (this machine's time) or chain (the newest block's time)."""
+    """The clock to use: `system` (this machine's time) or `chain` (the newest block's time)."""
 
     rpc_url: str | None = None
     """URL of the chain's node. It is needed only with PLATFORM_URL or with CLOCK=chain."""
@@ -118,7 +118,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     that the time in which the agent was stopped counts as downtime."""
 
     loop: bool = False
-    """Repeat the trace without end."""
+    """Whether to repeat the trace endlessly."""
 
     partition: int = Field(0, ge=0)
     """The part of the trace's GPUs that this agent replays, counted from 0."""
@@ -130,7 +130,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Power of an idle GPU in a trace. Power rises linearly with use, up to PEAK_WATTS."""
 
     peak_watts: int = Field(700, ge=1, le=100_000)
-    """Power of a fully used GPU in a trace."""
+    """Power of a fully used GPU in a trace, in watts."""
 
     billable: BillableKind | None = None
     """Which GPU time counts as billable: busy (all busy time) or none. Default: busy for a trace,
@@ -143,13 +143,13 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Milliseconds after which a batch is sent, even if it is not full."""
 
     poll_ms: int = Field(100, ge=10, le=60_000)
-    """Milliseconds between two checks whether samples are due."""
+    """Milliseconds between checks for samples that are due."""
 
     request_timeout_s: float = Field(15.0, gt=0, le=300)
     """Timeout for requests to a reporter, in seconds."""
 
     retry_max_s: float = Field(30.0, gt=0, le=3_600)
-    """Longest pause between two attempts, in seconds."""
+    """Longest pause between attempts to send a batch to a reporter, in seconds."""
 
     exit_after_s: int = Field(300, ge=1, le=86_400)
     """If no GPU gives a reading for this many seconds, the agent exits with status 1, so that it
@@ -159,10 +159,10 @@ class AgentSettings(DirectorySettings, KeySettings):
     """On SIGUSR1, the agent lets go of the GPUs for this many seconds, so you can reset them."""
 
     host: str = "127.0.0.1"
-    """Address of the health endpoint."""
+    """Address on which the health endpoints listen."""
 
     port: int | None = Field(None, ge=1, le=65_535)
-    """Port of the health endpoint, `/livez` and `/readyz`. Default: there is none."""
+    """Port of the health endpoints `/livez` and `/readyz`. By default, they are not served."""
 
     retention_hours: int = Field(168, ge=24, le=24 * 365)
     """Hours to keep a batch that a reporter has not accepted. After that, it is dropped."""
@@ -178,7 +178,7 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     @property
     def attest_environment(self) -> dict[str, str]:
-        """The environment for `attest_command`, without RACKSTREAM_ variables: they may hold
+        """The environment for `attest_command`. It omits RACKSTREAM_ variables, which may hold
         keys."""
         return {name: it for name, it in os.environ.items() if not name.startswith("RACKSTREAM_")}
 

@@ -1,4 +1,4 @@
-"""The settings that several services share, and the function that loads settings."""
+"""Defines the settings that several services share, and the function that loads settings."""
 
 from __future__ import annotations
 
@@ -146,7 +146,7 @@ class ServiceEnvironment(BaseSettings):
 
     @property
     def prefix(self) -> str:
-        """The start of the names of this service's variables."""
+        """The prefix of this service's environment variables."""
         return self.model_config["env_prefix"]
 
 
@@ -170,7 +170,7 @@ class FollowerSettings(ChainSettings):
     """URLs of the chain's nodes, separated by commas. The first that works is used."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """The clock to use: system (this machine's time) or chain (the newest block's time)."""
+    """The clock to use: `system` (this machine's time) or `chain` (the newest block's time)."""
 
     @property
     def uses_chain_clock(self) -> bool:
@@ -230,7 +230,7 @@ class ServiceSettings(FollowerSettings, KeySettings):
     """Highest fee offered per gas, in gwei. While the chain asks for more, transactions wait."""
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
-    """debug, info, warning or error."""
+    """The lowest level to log: `debug`, `info`, `warning` or `error`."""
 
     @property
     def max_fee_per_gas(self) -> int:

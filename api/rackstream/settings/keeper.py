@@ -23,7 +23,7 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """Data folder of the PostgreSQL server that this keeper starts for its own use."""
 
     port: int = Field(8_300, ge=0, le=65_535)
-    """Port to listen on; 0 takes a free one and logs it."""
+    """Port to listen on. With 0, the keeper picks a free port and logs it."""
 
     poll_ms: int = Field(30_000, ge=10, le=3_600_000)
     """Milliseconds between two checks for due transactions. On a public chain, the default is

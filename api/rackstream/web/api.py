@@ -1,4 +1,4 @@
-"""The REST API as a web application of its own, beside the pages."""
+"""Builds the REST API as a web application that is separate from the web pages."""
 
 from __future__ import annotations
 

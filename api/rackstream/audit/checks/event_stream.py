@@ -13,7 +13,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.types import Address, Digest
 
 _CHUNK: Final = 1_000
-"""Events that are kept in memory at a time."""
+"""The number of events that are kept in memory at a time."""
 
 _PARALLEL: Final = 8
 

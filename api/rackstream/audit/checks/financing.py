@@ -79,7 +79,8 @@ class FinancingCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """Yield a finding for each loan, sale and higher bid. Raises Unavailable or ChainError."""
+        """Yield a finding for each loan, each sale, and each bid that outbids another. Raises
+        Unavailable or ChainError."""
         for cluster_id in self._clusters:
             try:
                 seller = await seller_of(self._platform, cluster_id, self._to.number)

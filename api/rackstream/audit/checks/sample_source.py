@@ -57,7 +57,7 @@ class ReportedHour:
 
 
 FaultFinder = Callable[[bytes], Awaitable[str]]
-"""Returns what is wrong with a download; empty if it is valid."""
+"""A function that returns what is wrong with a download, or an empty string if it is valid."""
 
 
 class SampleSource:
@@ -106,7 +106,7 @@ class SampleSource:
         return _hours(await self._document(proposal_name(root), path, fault_of))
 
     async def batch(self, batch_id: Digest, fault_of: FaultFinder) -> bytes:
-        """A signed batch. Raises NotFound."""
+        """Fetch a signed batch. Raises NotFound."""
         name = to_hex(batch_id)
         return await self._read(f"batches/{name}.json", f"/v1/peer/batches/{name}", fault_of)
 
@@ -127,7 +127,7 @@ class SampleSource:
         return await self._read(f"proofs/{epoch}-{name}.jsonl", path, fault_of)
 
     async def gpus(self, cluster_id: ClusterId, root: bytes) -> bytes:
-        """The list of GPUs with this root. Raises NotFound."""
+        """Fetch the list of GPUs that has this Merkle root. Raises NotFound."""
 
         async def fault_of(content: bytes) -> str:
             try:

@@ -36,7 +36,7 @@ _WATERFALL_EVENTS: Final = (
 )
 
 _SERVICE_DUE: Final = keccak256(b"serviceDueUsd6(uint256)")[:4]
-"""The function of `contracts/revenue/interfaces/ITranche.sol`."""
+"""The selector of `serviceDueUsd6` in `contracts/revenue/interfaces/ITranche.sol`."""
 
 
 def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:

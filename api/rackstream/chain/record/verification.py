@@ -67,7 +67,7 @@ class OtherLocalChain(DeploymentError):
 
 
 class HistoryMissing(Unavailable):
-    """The node has neither an old transaction nor its block."""
+    """The node no longer has a required old transaction, nor the block that contains it."""
 
     code = "history-missing"
 
@@ -132,7 +132,7 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]
 
 
 async def is_of_another_local_chain(platform: Platform) -> bool:
-    """Whether this is a local chain without any of the recorded contracts."""
+    """Whether the node serves a local chain that has none of the recorded contracts."""
     records = platform.deployment.released.values()
     if platform.chain_id != LOCAL_CHAIN_ID or not records:
         return False
@@ -164,7 +164,7 @@ async def past_transaction(
 
 
 def created_address(deployer: Address, nonce: int) -> Address:
-    """The address of the contract that the transaction with this nonce creates."""
+    """Compute the address of the contract that `deployer` creates with this nonce."""
     return to_address(keccak256(rlp.encode([address_bytes(deployer), nonce]))[12:])
 
 

@@ -1,4 +1,4 @@
-"""The old spellings of `rackstream share`, `investor`, `pledge` and `legal-order`."""
+"""Keeps the old names of `rackstream share`, `investor`, `pledge` and `legal-order` working."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ async def force_transfer(run: Run, **options: Any) -> None:
 @click.option("--cancel", type=ID, metavar="ID", help="Cancel it.")
 @click.option("--execute", type=ID, metavar="ID", help="Execute it after its waiting time.")
 async def order(run: Run, confirm: int | None, cancel: int | None, execute: int | None) -> None:
-    """Confirm, cancel or execute a forced transfer or recovery. Without an option: list all."""
+    """Confirm, cancel or execute a forced transfer or recovery. By default, list these orders."""
     verbs = (orders.confirm, confirm), (orders.cancel, cancel), (orders.execute, execute)
     named = [(verb, order_id) for verb, order_id in verbs if order_id is not None]
     if len(named) > 1:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class NetworkCommand(PlainCommand, ConnectedProviderCommand):
-    """A command with ape's `--network`; the default is a temporary local chain."""
+    """A command that takes ape's `--network` option, which defaults to a temporary local chain."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         from rackstream.chain.networks import require_http

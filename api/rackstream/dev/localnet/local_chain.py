@@ -53,7 +53,7 @@ class Node(Protocol):
         """Save the current chain. Raises NodeGone."""
 
     def mine(self, blocks: int) -> None:
-        """Mine empty blocks, all with the same time. Raises NodeGone."""
+        """Mine empty blocks that all have the same timestamp. Raises NodeGone."""
 
 
 class ExternalNode:
@@ -64,10 +64,10 @@ class ExternalNode:
         self.generation = 1
 
     def checkpoint(self) -> None:
-        """Nothing to do."""
+        """Do nothing, because an external node has no checkpoints."""
 
     def mine(self, blocks: int) -> None:
-        """Nothing to do."""
+        """Do nothing, because an external node mines its own blocks."""
 
 
 class LocalChain:
@@ -88,7 +88,7 @@ class LocalChain:
         return (await self.retry(self.client.block)).time
 
     async def move_to(self, at: int) -> None:
-        """Move the chain's clock to `at`, unless it is later already."""
+        """Move the chain's clock forward to `at`, unless the clock is already past `at`."""
 
         async def move() -> None:
             if (await self.client.block()).time < at:
@@ -157,7 +157,7 @@ class LocalChain:
                 await asyncio.sleep(0.1)
 
     async def _let_next_be_at(self, at: int) -> None:
-        """Set the next block's time to `at`, unless the chain is later already."""
+        """Set the next block's time to `at`, unless the chain's clock is already past `at`."""
         try:
             await self.client.request("evm_setNextBlockTimestamp", [at])
         except NodeRefused:

@@ -116,7 +116,7 @@ class Options:
 
     @property
     def is_continuable(self) -> bool:
-        """Whether a later run can resume, which needs chain and databases in the workspace."""
+        """Whether a later run can resume: the chain and the databases must be in the workspace."""
         return self.rpc_url is None and self.database_url is None
 
 
@@ -404,7 +404,7 @@ def _next_hour(now: int) -> int:
 
 
 def _anchor(now: int) -> int:
-    """Return the Unix second of the first sample: CATCH_UP_EPOCHS full hours before `now`."""
+    """Return the Unix time of the first sample: CATCH_UP_EPOCHS full hours before `now`."""
     return (now // EPOCH_SECONDS - CATCH_UP_EPOCHS) * EPOCH_SECONDS
 
 

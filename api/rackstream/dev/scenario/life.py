@@ -108,7 +108,7 @@ class _Opening:
 
 
 class Life:
-    """Runs a cluster's life from the delivery of its GPUs. Call `run` only once."""
+    """Simulates a cluster's life, starting when its GPUs are delivered. Call `run` only once."""
 
     def __init__(self, offered: OfferedCluster, on_day: OnDay) -> None:
         self._offered, self._on_day = offered, on_day
@@ -340,7 +340,7 @@ class Life:
         return list(zip(RIVALS, self._plan.rival_bids_usd6, strict=False))
 
     def _sell(self, month: int) -> None:
-        """Close the auction, a second after the payday."""
+        """Close the auction one second after the payday."""
         self._now += 1
         self._waiting.append(call(ANYONE.address, self._offered.auction, "close"))
         price = self._plan.bid_usd6

@@ -27,7 +27,7 @@ _BELOW_LEGEND: Final = 0.84
 """The part of a panel's height that lies below its legend."""
 
 _TOP_COVERAGE: Final = 5
-"""The highest coverage that the chart shows."""
+"""The highest debt service coverage ratio that the chart shows."""
 
 
 def draw_outcome(outcome: LifeOutcome, path: Path) -> None:

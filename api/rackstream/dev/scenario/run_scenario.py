@@ -1,4 +1,4 @@
-"""Runs a scenario by name or file, from the empty chain to the chart."""
+"""Runs a preset scenario or a scenario file on a new chain, and charts the result."""
 
 from __future__ import annotations
 

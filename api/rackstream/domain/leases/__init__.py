@@ -1,1 +1,1 @@
-"""Leases of GPUs: their assignment to lessees, and undelivered GPU time."""
+"""Models GPU leases, including the assignment of GPUs to lessees and undelivered GPU time."""

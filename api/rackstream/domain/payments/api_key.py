@@ -63,7 +63,7 @@ class ApiKey:
             raise BadApiKey(f"the API key contains no valid key: {refusal.message}") from None
 
     def text(self) -> str:
-        """The API key itself, a secret."""
+        """The API key as text. It is a secret."""
         checked = address_bytes(self.payer) + self._secret
         return _encoded(checked + keccak256(checked)[:_CHECK_BYTES])
 

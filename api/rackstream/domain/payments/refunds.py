@@ -14,7 +14,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.types import Address, Digest
 
 VALID_BEFORE = MAX_TIME
-"""Refunds do not expire."""
+"""The expiry time of a refund. It is the maximum time, so refunds never expire."""
 
 
 def refund_nonce(payer: Address, receipt_hash: Digest) -> Digest:
@@ -36,7 +36,7 @@ class RefundAuthorization:
         return refund_nonce(self.payer, self.receipt_hash)
 
     def message(self, stablecoin: Eip712Domain, payments: Address) -> TypedMessage:
-        """The message that the gateway signs, in the stablecoin's EIP-712 domain."""
+        """Build the message that the gateway signs, in the stablecoin's EIP-712 domain."""
         return receive_message(
             stablecoin, self.gateway, payments, self.amount_usd6, 0, VALID_BEFORE, self.nonce
         )

@@ -46,7 +46,7 @@ servers reject longer headers anyway."""
 MAX_OFFERS: Final = 32
 
 PAYMENT_IDENTIFIER: Final = "payment-identifier"
-"""The extension for a client's own identifier of a payment."""
+"""The name of the x402 extension with which a client gives a payment its own identifier."""
 
 _IDENTIFIER: Final = re.compile(r"[a-zA-Z0-9_-]{16,128}\Z")
 _EXTENSIONS: Final = {
@@ -76,7 +76,7 @@ _TRANSACTION = re.compile(r"(?:0x[0-9a-f]{64})?\Z")
 
 
 def network_of(chain_id: int) -> str:
-    """A chain's CAIP-2 name: `eip155:8453`."""
+    """Return a chain's CAIP-2 name, such as `eip155:8453`."""
     return f"eip155:{chain_id}"
 
 
@@ -108,7 +108,7 @@ class Offer:
     extra: Mapping[str, Any] = field(default_factory=dict)
 
     def is_accepted_by(self, accepted: Offer) -> bool:
-        """Whether the client's copy `accepted` equals this offer, ignoring keys added to
+        """Whether `accepted`, the client's copy, equals this offer. Ignores keys added to
         `extra`."""
         return self._terms == accepted._terms and all(
             name in accepted.extra and accepted.extra[name] == value
@@ -178,7 +178,8 @@ class PaymentRequired:
 
     @classmethod
     def from_header(cls, text: str) -> PaymentRequired:
-        """Parse the header. Raises Malformed, Oversized, OutOfRange or Incoherent."""
+        """Parse the PAYMENT-REQUIRED header. Raises Malformed, Oversized, OutOfRange or
+        Incoherent."""
         fields = decode_header(text, PAYMENT_REQUIRED_HEADER)
         _require_version(fields)
         accepts = fields.get("accepts")
@@ -233,7 +234,8 @@ class Payment:
 
     @classmethod
     def from_header(cls, text: str) -> Payment:
-        """Parse the header. Raises Malformed, Oversized, OutOfRange or Incoherent."""
+        """Parse the PAYMENT-SIGNATURE header. Raises Malformed, Oversized, OutOfRange or
+        Incoherent."""
         return cls.from_json(decode_header(text, PAYMENT_SIGNATURE_HEADER))
 
 
@@ -284,7 +286,7 @@ class PaymentResponse:
 
     @classmethod
     def from_header(cls, text: str) -> PaymentResponse:
-        """Parse the header. Raises Malformed, Oversized or OutOfRange."""
+        """Parse the PAYMENT-RESPONSE header. Raises Malformed, Oversized or OutOfRange."""
         fields = decode_header(text, PAYMENT_RESPONSE_HEADER)
         success, payer, amount = fields.get("success"), fields.get("payer"), fields.get("amount")
         if not isinstance(success, bool):

@@ -31,7 +31,8 @@ class Earner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Funding:
-    """A payment in 10⁻⁶ dollars, paid out from `at` to `ends_at` (`StreamAttribution.clock`)."""
+    """A payment in 10⁻⁶ dollars that is paid out from `at` to `ends_at`. Both times are measured by
+    `StreamAttribution.clock`."""
 
     at: int
     amount: Fraction
@@ -69,7 +70,7 @@ class StreamAttribution:
 
     @property
     def clock(self) -> int:
-        """Stream time: Unix time minus the seconds without shares."""
+        """The Unix time, minus the seconds that the stream was paused for lack of shares."""
         return self._now - self._waited
 
     @property
@@ -141,7 +142,7 @@ class StreamAttribution:
         return {earner: income for earner, income in earned.items() if income}
 
     def unstreamed(self) -> list[Funding]:
-        """The traced money that has not streamed yet."""
+        """The traced money that the stream has not paid out yet."""
         clock = self.clock
         return [
             Funding(clock, fund.streamed(clock, fund.ends_at), fund.ends_at)

@@ -12,5 +12,5 @@ def proposer_of(reporters: tuple[Address, ...], epoch: Epoch, round_: int) -> Ad
 
 
 def round_at(now: int, epoch: Epoch) -> int:
-    """The round of `epoch` at the Unix second `now`; negative before the epoch's end."""
+    """Return the round of `epoch` at the Unix time `now`. It is negative until the epoch ends."""
     return (now - epoch_end(epoch)) // ROUND_SECONDS

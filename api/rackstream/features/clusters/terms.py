@@ -162,7 +162,7 @@ SPEC_TERMS: Final = {
         Term("reserveTarget", "reserveTargetUsd6", DOLLARS, (0, _MAX_USD6)),
     )
 }
-"""The terms by field name, in the order and with the limits of ClusterSpecs.sol."""
+"""The specification's terms by field name. Their order and limits match ClusterSpecs.sol."""
 
 ON_ORDER: Final = Term("onOrder", "onOrderBps", PERCENT, (0, BPS), (100, BPS))
 ACCEPTANCE_TEST: Final = Term("acceptanceTest", "testEpochs", HOURS, (1, 8_760))

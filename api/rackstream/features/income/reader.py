@@ -1,4 +1,4 @@
-"""The income of clusters and of accounts. Amounts are in 10⁻⁶ dollars."""
+"""Reads the income of clusters and of accounts. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def newest_block(platform: Platform) -> BlockReader:
 
 
 async def holders_part(platform: Platform, cluster_id: int) -> int:
-    """The amount that a distribution would assign to the holders now. Raises ContractReverted."""
+    """Compute what a distribution would assign to the holders now. Raises ContractReverted."""
     return int(await platform.waterfall.read("distribute", cluster_id, block=NEXT_BLOCK))
 
 
@@ -105,7 +105,7 @@ class HoldingRow:
 
     @property
     def is_frozen(self) -> bool:
-        """Whether the account cannot claim."""
+        """Whether the account is frozen, and so cannot claim its income."""
         return self.account.frozen >= FROZEN_WHOLE
 
     @property
@@ -133,7 +133,7 @@ class PortfolioPage:
 
     @property
     def held(self) -> int:
-        """Income that cannot be claimed while the account is frozen."""
+        """The income that cannot be claimed while the account is frozen."""
         return sum(row.claimable.usd6 for row in self.rows if row.is_frozen)
 
 

@@ -1,4 +1,4 @@
-"""`rackstream lease`."""
+"""Defines `rackstream lease`, whose subcommands offer and rent GPUs, and settle leases."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> 
 @lease.reads("view")
 @_lease_argument
 async def view(run: Run, lease_id: int) -> None:
-    """Show a lease: where to log in, and every refund."""
+    """Show a lease, including where to log in and every refund."""
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.features.leases import descriptions, schemas
     from rackstream.features.leases.contract import Leases

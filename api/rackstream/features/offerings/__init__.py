@@ -1,1 +1,1 @@
-"""Offerings of shares that pay for hardware."""
+"""Handles offerings, which sell shares to pay for hardware."""

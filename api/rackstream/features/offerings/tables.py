@@ -1,4 +1,4 @@
-"""Offerings as tables, for the terminal and the console."""
+"""Formats offerings as tables for the terminal and the console."""
 
 from __future__ import annotations
 

@@ -181,7 +181,8 @@ class OfferingTasks(TaskFinder):
     async def _is_test_wanted(
         self, state: OfferingState, totals: OfferingTotals, vehicle: Vehicle, now: int
     ) -> bool:
-        """Whether passing a test would release money from the escrow or from lenders."""
+        """Whether passing an acceptance test would release money from the escrow or from
+        lenders."""
         if state is OfferingState.SOLD and totals.accepted_gpus < totals.planned_gpus:
             return True
         for address in await vehicle.facilities():
@@ -226,7 +227,7 @@ class LostWalletTasks(TaskFinder):
         return await freeze_step(self.platform, cluster_id, wallet) if is_payable else None
 
     async def _is_payable(self, cluster_id: ClusterId, wallet: Address) -> bool:
-        """Whether a contract of this cluster may pay the lost wallet some day."""
+        """Whether any of this cluster's contracts might still make a payment to the lost wallet."""
         platform = self.platform
         if (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
             return False

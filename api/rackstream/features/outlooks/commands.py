@@ -1,4 +1,4 @@
-"""`rackstream cluster outlook`."""
+"""Defines the command `rackstream cluster outlook`, which projects a cluster's payouts."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _show_file(path: Path, is_json: bool, typed: dict[str, object]) -> None:
 
 
 class _OutlookVerb(Verb):
-    """The outlook command, which connects to no chain if `--file` is given."""
+    """The outlook command. If `--file` is given, it does not connect to a chain."""
 
     def invoke(self, ctx: click.Context) -> None:
         from rackstream.kit.cli.failures import reported

@@ -1,4 +1,4 @@
-"""Outlooks and payers in the terminal."""
+"""Formats a cluster's outlook and its payers as tables for the terminal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sentences for errors that many contracts share: roles, pauses, tokens and signatures."""
+"""Explains the role, pause, token and signature errors that many contracts share."""
 
 from __future__ import annotations
 

@@ -160,7 +160,8 @@ def missing_contracts(platform: Platform) -> list[str]:
 
 
 def creation(platform: Platform, name: str, deployer: Address, treasury: Address) -> Step:
-    """Build the step that deploys and records a contract. Its dependencies must be recorded."""
+    """Build the step that deploys a contract and adds it to the deployment record. The contract's
+    dependencies must already be in the record."""
     deployment = platform.deployment
     sources = {
         "deployer": deployer,

@@ -126,7 +126,7 @@ def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> N
 
 
 async def verify(platform: Platform, report: Mapping[str, Any]) -> list[Check]:
-    """Check a reporter's answer against the chain. Raises InvalidInput with the malformed field."""
+    """Check a reporter's answer against the chain. Raises InvalidInput if a field is malformed."""
     bound = binding(report)
     root, epoch = bound.root, bound.epoch
     set_id = parse_uint(report.get("reporterSetId"), "reporterSetId", UINT32_MAX)
@@ -160,7 +160,8 @@ async def _transaction(
 
 
 async def _check_counted(platform: Platform, bound: Binding, packed: int, from_block: int) -> Check:
-    """Check that the contract uses the reporter's figures, or that events explain why not."""
+    """Check that the contract uses the reporter's figures, or that events explain any
+    difference."""
     figures = ClusterFigures.unpack(bound.figures)
     events = platform.oracle.newest_first(
         ["FiguresPosted", "FiguresFinal", "EnergyLapsed", "FiguresHeld", "FiguresSettled"],

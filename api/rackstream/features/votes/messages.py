@@ -1,4 +1,4 @@
-"""Sentences about proposals, for the terminal and the pages."""
+"""Builds the messages about proposals that the terminal and the web pages show."""
 
 from __future__ import annotations
 

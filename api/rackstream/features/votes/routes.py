@@ -1,4 +1,4 @@
-"""The page of a cluster's votes, the voters' transactions, and their REST routes."""
+"""Defines the page of a cluster's votes, the wallet routes for voters, and the REST routes."""
 
 from __future__ import annotations
 
@@ -75,7 +75,8 @@ async def votes_page(
 
 @routes.wallet("/delegate")
 async def get_delegate(request: Request, address: str, clusters: str, to: str = "") -> Response:
-    """The transaction that delegates votes. `to` is an address, "nobody", or empty for oneself."""
+    """Return the transaction that delegates votes. `to` is an address, `nobody`, or empty to
+    delegate to the voter itself."""
     named = to.strip() or address
     delegate = ZERO_ADDRESS if named == "nobody" else parse_address(named, "delegate")
     return await simulated_step(request, plans.delegate, parse_clusters(clusters)[0], delegate)
@@ -146,7 +147,7 @@ async def get_execute(request: Request, clusters: str, proposal: str) -> Respons
 
 @routes.api("/v1/clusters/{id}/votes", "List a cluster's proposals", 404)
 async def get_votes(request: Request, cluster_id: ClusterIdPath) -> VotesAnswer:
-    """The cluster's proposals, each with its calls, its effect in dollars and its votes."""
+    """Returns the cluster's proposals, each with its calls, its effect in dollars and its votes."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     votes = await site.get(VoteReader).votes(reading.known(cluster_id), reading.block)

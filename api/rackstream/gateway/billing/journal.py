@@ -36,7 +36,7 @@ _Waiting = list[tuple[JournalEntry, "asyncio.Future[None]"]]
 
 
 class Journal:
-    """The only writer of charges and receipts. `run` is its loop."""
+    """Writes all charges and receipts; nothing else may. `run` is the background loop."""
 
     def __init__(self, store: JournalStore, on_failure: Callable[[], Awaitable[None]]) -> None:
         self._store = store

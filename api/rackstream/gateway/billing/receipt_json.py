@@ -1,4 +1,4 @@
-"""Receipts as JSON, in the database and in responses."""
+"""Converts receipts to and from JSON, for the database and for responses."""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ class Usage(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RequestError:
-    """A model server's error that the request caused. `body` is in OpenAI's format."""
+    """An error from a model server that was caused by the request. `body` is in OpenAI's format."""
 
     status: int
     message: str

@@ -62,7 +62,7 @@ class Slots:
         return given
 
     def release(self, server: Upstream) -> None:
-        """Free a slot, for the next request that waits for this server."""
+        """Free a slot, and give it to the next request that is waiting for this server."""
         server.in_flight -= 1
         self._hand_out(server)
 

@@ -1,1 +1,1 @@
-"""The checks that `rackstream gateway check` runs before a gateway starts."""
+"""Implements the checks that `rackstream gateway check` runs before a gateway starts."""

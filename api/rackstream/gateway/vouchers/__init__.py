@@ -1,1 +1,1 @@
-"""Payment by voucher or API key, from payment channels."""
+"""Charges payment channels for requests that are paid by voucher or API key."""

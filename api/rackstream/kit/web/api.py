@@ -66,6 +66,6 @@ class CachedRoute(APIRoute):
 
 
 def _is_known(etag: str, if_none_match: str) -> bool:
-    """Whether `If-None-Match` is * or weakly matches the ETag (RFC 9110, 13.1.2)."""
+    """Whether `If-None-Match` is `*` or weakly matches the ETag (RFC 9110, 13.1.2)."""
     tags = [tag.strip().removeprefix("W/") for tag in if_none_match.split(",")]
     return etag in tags or tags == ["*"]

@@ -1,4 +1,4 @@
-"""The endpoints that accept samples. A reporter and its ingestion workers both serve them."""
+"""Defines the endpoints that accept samples, on a reporter and on its ingestion workers."""
 
 from __future__ import annotations
 

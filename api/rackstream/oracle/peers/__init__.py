@@ -1,1 +1,1 @@
-"""HTTP client for the other reporters, and the format of proposals."""
+"""Provides the HTTP client for the other reporters, and defines the format of proposals."""

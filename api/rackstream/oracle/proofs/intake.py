@@ -47,7 +47,7 @@ MAX_PROOFS_OF_GPU: Final = 8
 """The most proofs accepted per GPU and hour. An agent that keeps failing sends seven."""
 
 MAX_WAITING: Final = 256
-"""The most proofs from agents that may be waiting for verification at one time."""
+"""The maximum number of agents' proofs that may wait for verification at one time."""
 
 # The maximum proofs in progress. More would starve samples and reports of database connections.
 _PARALLEL: Final = 4

@@ -50,12 +50,12 @@ MAX_GPU_POINTS: Final = 1_000_000
 """Limits a request's work: the number of GPUs times the number of points may not exceed this."""
 
 MAX_LISTED_GPUS: Final = 10_000
-"""Replaces MAX_GPU_POINTS for a request that asks for each GPU's own figures."""
+"""The limit that applies instead of MAX_GPU_POINTS if a request asks for each GPU's figures."""
 
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """The figures of the time from `start` up to `end` (exclusive), in Unix seconds."""
+    """The figures for the period from `start` up to `end` (exclusive), both in Unix seconds."""
 
     start: int
     end: int
@@ -106,7 +106,7 @@ class TimeSeries:
     async def _parts(
         self, cluster_id: ClusterId, start: int, end: int, uses_sums: bool
     ) -> list[_Part]:
-        """Split the period at epoch boundaries, where GPUs, specification and rules can change."""
+        """Split the period by epoch, as GPUs, specification and rules can differ between epochs."""
         first, last = epoch_at_ms(start * 1_000), epoch_at_ms(end * 1_000 - 1)
         sums = await self.closed_shards.sums(cluster_id, first, last) if uses_sums else {}
         parts: list[_Part] = []

@@ -42,7 +42,7 @@ class Evidence(Protocol):
         are stored here or fetched from peers. A peer that fails or lies is skipped."""
 
     async def receive(self, proposal: Proposal, peers: Sequence[Peer]) -> None:
-        """Fetch the batches needed before a proposal is checked. Raises ProposalRefused."""
+        """Fetch the batches that are needed to check a proposal. Raises ProposalRefused."""
 
     async def recompute(
         self, epoch: Epoch, part: ClusterProposal, peers: Sequence[Peer], *, is_final: bool
@@ -58,7 +58,7 @@ class Evidence(Protocol):
         cluster is large, or if the batches were removed from the database."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
-        """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""
+        """Return a GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""
 
     async def available_ms(
         self, epoch: Epoch, part: ClusterProposal, gpu_ids: Collection[GpuId]
@@ -67,4 +67,4 @@ class Evidence(Protocol):
 
 
 EvidenceOf = Callable[[Epoch], Evidence]
-"""Returns the `Evidence` implementation for an epoch's rules."""
+"""A function that returns the `Evidence` implementation for an epoch's rules."""

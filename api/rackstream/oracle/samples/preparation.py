@@ -45,7 +45,7 @@ _DUE_SECONDS: Final = 240
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Preparation:
-    """Computes large clusters' epochs early, and compresses their batches, in the background."""
+    """Precomputes large clusters' figures and compresses their batches, in the background."""
 
     watch: ChainWatch
     clock: Clock
@@ -61,7 +61,7 @@ class Preparation:
         self._closed: dict[ClusterId, Epoch] = {}
 
     async def close(self) -> None:
-        """Compute each epoch as soon as its samples are complete. Runs until cancelled."""
+        """Compute each epoch's figures once its samples are complete. Runs until cancelled."""
         while True:
             await asyncio.sleep(_CLOSE_SECONDS)
             async for cluster_id, epoch, _ in self._clusters(_MIN_GPUS):

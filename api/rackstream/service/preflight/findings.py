@@ -1,4 +1,4 @@
-"""The results of preflight checks, and how they are printed."""
+"""Defines the results of preflight checks, and prints them."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ def charter_for(
 
 
 class OfferingSetup:
-    """The offering's steps, in order. The holders must already be admitted."""
+    """Has a method for each step of an offering, in order. Holders must already be admitted."""
 
     def __init__(
         self, actors: Actors, cluster_id: int, cluster: ClusterFile, now: int, deliver_by: int

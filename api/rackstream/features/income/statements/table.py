@@ -125,7 +125,7 @@ class TableReader:
         return lines
 
     def _entries(self) -> list[Entry]:
-        """Classify the rows, and note unused columns whose amounts could matter."""
+        """Classify the rows, and record any unused columns that may contain relevant amounts."""
         rows, found, unused = self._rows, [], dict[str, None]()
         names = rows.other_columns() if self._form is ANY_TABLE else {}
         if "amount" in rows.layout.columns or not rows.place("amount").is_named(["net"]):
@@ -243,7 +243,7 @@ class TableReader:
     def _income(
         self, income: Sequence[Entry], amounts: Mapping[int, int], today: int
     ) -> list[Line]:
-        """Turn the rows of income into lines, one for each reference."""
+        """Convert the rows that are income into income lines, one line for each reference."""
         left_out, periods = self.summary.left_out, self._periods(income, today)
         parts = {key: self._amounts(key, income) for key in ("paid", "open", "tax", *_DEDUCTIONS)}
         lines: dict[str, Line] = {}

@@ -40,7 +40,7 @@ _MAX_ANSWER_BYTES: Final = 8_192
 
 @dataclass(frozen=True, slots=True)
 class AgreedStatement:
-    """A statement with the signatures of a quorum, as `Leases.settle` takes them."""
+    """A statement and a quorum's signatures, in the form that `Leases.settle` expects."""
 
     statement: LeaseStatement
     signatures: bytes

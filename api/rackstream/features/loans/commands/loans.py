@@ -1,4 +1,4 @@
-"""`rackstream loan`."""
+"""Defines `rackstream loan`, whose subcommands lend to a cluster and claim the repayments."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ document_option = click.option("--document", type=Reference(), required=True, he
 
 @loan.reads("list")
 async def list_loans(run: Run) -> None:
-    """List all loans to clusters: terms, what is owed, and whether payments are late."""
+    """List all loans to clusters, with their terms, their debt, and whether payments are late."""
     from rackstream.features.loans import schemas, tables
     from rackstream.features.loans.reader.loans import read_all_loans
     from rackstream.schemas import AnswerBlock

@@ -49,7 +49,7 @@ class ShareValueReader:
         self._waterfall = platform.waterfall
 
     async def read(self, cluster_id: ClusterId, block: Block) -> ShareValue | None:
-        """Estimate the value of a cluster's share; None if it has no shares."""
+        """Estimate the value of a cluster's share; None if the cluster has no shares."""
         at = block.number
         cluster = await self._registry.cluster(cluster_id, block=at)
         if cluster.share is None:

@@ -1,4 +1,4 @@
-"""`rackstream investor`."""
+"""Defines `rackstream investor`, which admits wallets so that they can receive shares."""
 
 from __future__ import annotations
 

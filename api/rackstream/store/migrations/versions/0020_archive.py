@@ -29,7 +29,7 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Fails if any batch has been archived, because earlier releases cannot read the archive."""
+    """Undo the migration. Fails if any batch is archived, as earlier releases cannot read it."""
     if op.get_bind().scalar(sa.text("select exists (select from archived_shards)")):
         raise RuntimeError("earlier releases cannot read the archive")
     op.drop_table("histories")
