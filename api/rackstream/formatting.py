@@ -27,7 +27,7 @@ def parse_utc(text: str) -> int:
 
 
 def utc(timestamp: int) -> str:
-    """A Unix second as date, hour and minute."""
+    """Format a Unix time as a UTC date with hour and minute."""
     if timestamp > LAST_DATE:
         return "after the year 9999"
     return datetime.fromtimestamp(timestamp, UTC).strftime("%Y-%m-%d %H:%M UTC")
@@ -39,7 +39,7 @@ SECONDS_A_DAY = 86_400
 
 
 def dollars(usd6: int, *, decimals: int = 2) -> str:
-    """An amount in dollars, rounded towards zero to the given decimals."""
+    """Format an amount in dollars, rounded towards zero to `decimals` places."""
     step = 10 ** (6 - decimals)
     sign = "-" if usd6 <= -step else ""
     whole, part = divmod(abs(usd6) // step, 10**decimals)
@@ -83,13 +83,13 @@ def units(amount: int) -> str:
 
 
 def shares(amount: int) -> str:
-    """A number of shares, without trailing zeros."""
+    """Format a number of shares without trailing zeros."""
     whole, part = divmod(amount, UNIT)
     return f"{whole:,}" + (f".{part:06d}".rstrip("0") if part else "")
 
 
 def percent(part: int, whole: int, *, decimals: int = 2) -> str:
-    """`part / whole` in per cent, rounded down; a dash if `whole` is zero."""
+    """Format `part / whole` as a percentage, rounded down. Returns a dash if `whole` is zero."""
     if whole == 0:
         return "–"
     scaled = part * 100 * 10**decimals // whole
@@ -98,13 +98,13 @@ def percent(part: int, whole: int, *, decimals: int = 2) -> str:
 
 
 def yearly(bps: int) -> str:
-    """A yield or return with one decimal, rounded down."""
+    """Format a yield or return as a percentage with one decimal, rounded down."""
     tenths = bps // 10
     return f"{'−' if tenths < 0 else ''}{abs(tenths) // 10:,}.{abs(tenths) % 10}%"
 
 
 def coins(wei: int) -> str:
-    """An amount of the chain's coin with three significant digits."""
+    """Format an amount of the chain's coin with three significant digits."""
     return f"{Decimal(wei).scaleb(-18).normalize(Context(prec=3)):f}"
 
 
@@ -117,12 +117,12 @@ def duration(seconds: int) -> str:
 
 
 def counted(number: int, noun: str) -> str:
-    """A number with its noun: "1 day", "2 days"."""
+    """Format a number with its noun in the singular or plural, as in "1 day" or "2 days"."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def is_formula(text: str) -> bool:
-    """Whether a spreadsheet would evaluate this cell of a CSV file."""
+    """Whether a spreadsheet would evaluate this CSV cell as a formula."""
     return text.lstrip().startswith(("=", "+", "-", "@", "\uff1d", "\uff0b", "\uff0d", "\uff20"))
 
 

@@ -150,7 +150,7 @@ class Admissions:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def send_approved(self) -> None:
-        """Send approved applications, oldest first. Stop at the first that is not mined yet."""
+        """Send approved applications on chain, oldest first. Stop at the first unmined one."""
         await self._sender.record_outcomes()
         for application in await self.store.find(state="approved"):
             if await self._advance(application):

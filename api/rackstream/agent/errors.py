@@ -1,4 +1,4 @@
-"""Errors that only the agent raises."""
+"""Defines the errors that only the agent raises."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`rackstream agent manifest`: writes the public list of a cluster's GPUs, `gpus.json`."""
+"""Defines `rackstream agent manifest`, which writes `gpus.json`, a cluster's public GPU list."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ _LISTED: Final = 5
 
 
 def text_of(result: AuditResult, *, is_full: bool = False) -> str:
-    """Format the result as text. With `is_full`, also list everything that agrees."""
+    """Format the result as text. With `is_full`, also list the checks that passed."""
     return "\n".join(_lines(result, is_full)) + "\n"
 
 
@@ -71,7 +71,7 @@ def _listed(title: str, findings: Sequence[Finding]) -> Iterator[str]:
 
 
 def _unchecked(findings: Sequence[Finding], is_full: bool) -> Iterator[str]:
-    """Lines about the checks that could not run, grouped by reason."""
+    """Yield lines about the checks that could not run, grouped by reason."""
     by_reason: dict[tuple[Section, str, str], list[Finding]] = {}
     for finding in findings:
         key = finding.section, finding.reason, finding.remedy

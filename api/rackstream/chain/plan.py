@@ -66,13 +66,13 @@ class Plan:
     """Sentences that the signer must see first: prices, deadlines, risks."""
 
     note: str | None = None
-    """The reason why there are no steps."""
+    """The reason why the plan has no steps, if it has none."""
 
     done_before: str | None = None
     """A sentence that warns the user, if the account has already done this action once."""
 
     later: Sequence[str] = ()
-    """Describes further steps that can be built only after `steps` are mined."""
+    """Descriptions of further steps, which can be built only after `steps` are mined."""
 
     is_independent: bool = False
     """Whether the other steps are still sent after one has failed."""
@@ -88,7 +88,7 @@ class Plan:
 
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:
-        """A plan of the steps that are not None."""
+        """Build a plan from these steps, skipping any that are None."""
         return cls(tuple(step for step in steps if step is not None), **fields)
 
 

@@ -1,4 +1,4 @@
-"""`rackstream income`, including `claim`, which pays out money from all features."""
+"""Defines `rackstream income`, including the verb `claim`, which pays out from all features."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ async def claim(
 def _say_claims(
     run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
 ) -> bool:
-    """Print `owner`'s income payouts from the events called `name`. Return False if none."""
+    """Print `owner`'s payouts from the events called `name`. Returns whether there were any."""
     claims = []
     for cluster_id, share in shares.items():
         for event in sent.events(share, name):

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 
 class Spelling(NamedTuple):
-    """An old command's new spelling. `feature` is the module in `legacy/` that declares it."""
+    """A legacy command's current name. `feature` is the module in `legacy/` that declares it."""
 
     feature: str
     now: str

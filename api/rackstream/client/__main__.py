@@ -122,7 +122,7 @@ def _usd6(text: str) -> int:
 
 
 def _run_by_key(arguments: argparse.Namespace, settings: ClientSettings) -> int:
-    """Run a command with only an API key. The terms come from the gateway."""
+    """Run a command with only an API key. The gateway supplies the payment terms."""
     if settings.api_key is None:
         raise ConfigurationError("balance --gateway needs RACKSTREAM_CLIENT_API_KEY")
     # Only `chat` spends.

@@ -1,1 +1,1 @@
-"""Deployment of the contracts and its record."""
+"""Deploys the contracts, and writes the deployment record."""

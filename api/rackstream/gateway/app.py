@@ -1,4 +1,4 @@
-"""The gateway's web application."""
+"""Builds the gateway's web application."""
 
 from __future__ import annotations
 

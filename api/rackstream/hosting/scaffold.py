@@ -258,7 +258,7 @@ def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
 
 
 def _free_port(first: int, taken: Sequence[int]) -> int:
-    """Return the first free port from `first` on, skipping those in `taken`."""
+    """Return the lowest free port at or above `first`, skipping those in `taken`."""
     return next(
         port for port in range(first, 2**16) if port not in taken and not is_listening(port)
     )

@@ -1,1 +1,2 @@
-"""The keeper: sends routine transactions that anybody may send, such as income distributions."""
+"""Runs the keeper, which sends routine transactions that anybody may send, such as
+distributions."""

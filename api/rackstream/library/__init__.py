@@ -1,1 +1,1 @@
-"""The Python library for investors, lenders and deploy scripts."""
+"""Provides the Python library for investors, lenders and deployment scripts."""

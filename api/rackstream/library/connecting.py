@@ -1,4 +1,4 @@
-"""The library's entry points: `connect` and `deploy`."""
+"""Defines the library's entry points, `connect` and `deploy`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Orders: plans that a program can inspect before it sends them."""
+"""Defines orders, which are plans that a program can inspect before sending them."""
 
 from __future__ import annotations
 

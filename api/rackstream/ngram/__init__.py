@@ -1,1 +1,1 @@
-"""A small language model with an OpenAI-compatible API, for use without a GPU."""
+"""Serves a small language model through an OpenAI-compatible API, for use without a GPU."""

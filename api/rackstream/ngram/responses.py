@@ -122,7 +122,7 @@ def models_body(created: int, context_tokens: int) -> bytes:
 
 
 def embeddings_body(vectors: list[list[float]], encoding: str, prompt_tokens: int) -> bytes:
-    """Encode embeddings. `encoding` is float, or base64 for little-endian 32-bit floats."""
+    """Encode embeddings. `encoding` is `float`, or `base64` for little-endian 32-bit floats."""
     data = [
         {
             "object": "embedding",

@@ -41,7 +41,7 @@ class Answer(NamedTuple):
 
 
 class Relay:
-    """Collects the agents' batches and sends them in bulk. `run` is its loop."""
+    """Collects the agents' batches, and sends them to a reporter in bulk while `run` is running."""
 
     def __init__(self, reporter: str, client: httpx.AsyncClient | None = None) -> None:
         self._reporter = reporter.rstrip("/")

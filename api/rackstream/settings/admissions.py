@@ -1,4 +1,4 @@
-"""Settings of `rackstream admissions`."""
+"""Defines the settings of `rackstream admissions`."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class AdmissionsSettings(BookkeepingSettings):
     """Data folder of the PostgreSQL server that this service starts for its own use."""
 
     port: int = Field(8_600, ge=0, le=65_535)
-    """Port to listen on; 0 takes a free one and logs it."""
+    """The port to listen on. With 0, the service picks a free port and logs it."""
 
     PUBLIC_POLL_MS = 3_000
 

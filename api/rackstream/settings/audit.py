@@ -1,4 +1,4 @@
-"""Settings of `rackstream audit`."""
+"""Defines the settings of `rackstream audit`."""
 
 from __future__ import annotations
 

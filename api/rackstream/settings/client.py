@@ -1,4 +1,4 @@
-"""Settings of `rackstream client`."""
+"""Defines the settings of `rackstream client`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class ClientSettings(KeySettings):
     model_config = variables("RACKSTREAM_CLIENT_")
 
     payer: Account | None = None
-    """Account whose balance a session key spends. Default: the key's own account."""
+    """The account whose balance a session key spends. Default: the key's own account."""
 
     api_key: SecretStr | None = None
     """An API key, to use instead of a private key. The client signs with it, and never sends it."""
@@ -35,10 +35,10 @@ class ClientSettings(KeySettings):
     """The chain's id. Required without an API key."""
 
     rpc_url: str = "http://127.0.0.1:8545"
-    """URL of the chain's node; `chat` needs none."""
+    """The URL of the chain's node. The command `chat` does not need a node."""
 
     deployments_dir: RecordFolder = Path("deployments")
-    """Folder with the deployment record `<chain id>.json`."""
+    """The folder that contains the deployment record `<chain id>.json`."""
 
     timeout_s: float = Field(300.0, gt=0, le=3_600)
     """Timeout for an answer, in seconds."""

@@ -1,4 +1,4 @@
-"""Settings of `rackstream gateway`."""
+"""Defines the settings of `rackstream gateway`."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from rackstream.settings.common import BookkeepingSettings, Origins, comma_separ
 from rackstream.types import Address
 
 _ETHER_CHAINS: Final = frozenset({1, 10, 8_453, 42_161})
-"""Ethereum, Optimism, Base and Arbitrum, where gas costs real ether."""
+"""The chain ids of Ethereum, Optimism, Base and Arbitrum, where gas costs real ether."""
 
 _ETHER_USD: Final = 5_000
-"""The assumed price of ether. It is high on purpose."""
+"""The assumed price of ether in dollars. It is high on purpose."""
 
 
 class GatewaySettings(BookkeepingSettings):
@@ -39,14 +39,14 @@ class GatewaySettings(BookkeepingSettings):
     """Data folder of the PostgreSQL server that the gateway starts. Do not share it."""
 
     port: int = Field(8_000, ge=0, le=65_535)
-    """Port to listen on; 0 takes a free one and logs it."""
+    """The port to listen on. With 0, the gateway picks a free port and logs it."""
 
     peer_url: str | None = Field(None, pattern=r"^https?://[^/@?#\s]+$")
     """Set this to run one gateway as several processes, with the same key and DATABASE_URL. It is
     the URL at which the other processes reach this one, such as http://10.0.0.5:8000."""
 
     collect_s: float = Field(30.0, gt=0, le=86_400)
-    """Minimum seconds between two collections of vouchers."""
+    """The minimum time between two collections of vouchers, in seconds."""
 
     coin_usd: int | None = Field(None, ge=0, le=10**7)
     """Dollar price of the chain's coin, used to decide whether a payment is worth its gas; 0
@@ -80,7 +80,7 @@ class GatewaySettings(BookkeepingSettings):
 
     @property
     def fixed_max_tokens(self) -> int | None:
-        """`default_max_tokens` if the operator has set it."""
+        """The value of `default_max_tokens` if the operator has set it, otherwise None."""
         is_set = "default_max_tokens" in self.model_fields_set
         return self.default_max_tokens if is_set else None
 
@@ -107,10 +107,11 @@ class GatewaySettings(BookkeepingSettings):
     """Timeout between two parts of a model server's answer, in seconds."""
 
     queue_length: int = Field(256, ge=0, le=10_000)
-    """Maximum number of paid requests that wait for a model server. 0: no queue."""
+    """The maximum number of paid requests that may wait for a model server. 0 disables the
+    queue."""
 
     queue_s: float = Field(300.0, gt=0, le=540)
-    """Timeout for waiting for a slot, in seconds."""
+    """The maximum time that a request waits in the queue for a model server, in seconds."""
 
     patience_s: float = Field(30.0, gt=0, le=600)
     """Timeout for customers to send a request or read an answer, in seconds."""
@@ -126,14 +127,14 @@ class GatewaySettings(BookkeepingSettings):
 
     @property
     def coin_price_usd(self) -> int:
-        """The price of the chain's coin in dollars; 0 if gas does not count."""
+        """The price of the chain's coin in dollars, or 0 if the cost of gas is ignored."""
         if self.coin_usd is not None:
             return self.coin_usd
         return _ETHER_USD if self.chain_id in _ETHER_CHAINS else 0
 
     @property
     def fixed_collect_least_usd6(self) -> int | None:
-        """`collect_least_usd6` if the operator has set it."""
+        """The value of `collect_least_usd6` if the operator has set it, otherwise None."""
         is_set = "collect_least_usd6" in self.model_fields_set
         return self.collect_least_usd6 if is_set else None
 

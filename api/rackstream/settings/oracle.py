@@ -1,4 +1,4 @@
-"""Settings of `rackstream oracle`."""
+"""Defines the settings of `rackstream oracle`."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     TRANSMITTER_KEY."""
 
     transmitter_keystore_password_file: Path | None = None
-    """A file with that keystore's password."""
+    """The file that contains the password of the transmitter's keystore."""
 
     transmitter_signer_url: SecretStr | None = None
     """URL of the remote signer with the transmitter's key. Default: the reporter's remote
@@ -78,10 +78,10 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """Data folder of the PostgreSQL server that the reporter starts. Do not share it."""
 
     port: int = Field(8_080, ge=0, le=65_535)
-    """Port to listen on; 0 takes a free one and logs it."""
+    """The port to listen on. With 0, the reporter picks a free port and logs it."""
 
     peers: Annotated[dict[Address, str], NoDecode] = Field(default_factory=dict, max_length=31)
-    """The other reporters, `0xAddress=http://host:port` separated by commas."""
+    """The other reporters, as a comma-separated list of `0xAddress=http://host:port`."""
 
     public_url: str | None = None
     """The https URL at which others reach this reporter. Once the reporter is registered on chain,

@@ -1,4 +1,4 @@
-"""Settings of `rackstream web`."""
+"""Defines the settings of `rackstream web`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from rackstream.settings.common import (
 )
 
 _PublicUrl = Annotated[str, Field(pattern=r"^https?://[\w.:\[\]-]+([/?#]\S*)?$")]
-"""A URL that pages show to visitors, so it cannot contain a password."""
+"""A URL that pages show to visitors. It therefore must not contain a password."""
 
 
 class WebSettings(DirectorySettings, FinalitySettings):
@@ -33,10 +33,10 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """Address to listen on."""
 
     port: int = Field(8_500, ge=0, le=65_535)
-    """Port to listen on; 0 takes a free one and logs it."""
+    """The port to listen on. With 0, the server picks a free port and logs it."""
 
     cache_ms: int = Field(3_000, ge=0, le=60_000)
-    """Milliseconds for which the chain's state is cached, for all visitors."""
+    """The time for which the chain's state is cached, in milliseconds. Visitors share the cache."""
 
     rates: Annotated[tuple[FilePath, ...], NoDecode, BeforeValidator(comma_separated)] = ()
     """Files of daily exchange rates, separated by commas, for amounts in other currencies. They are
@@ -44,7 +44,7 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """
 
     max_streams: int = Field(200, ge=0, le=100_000)
-    """Event streams that can be open at the same time; 0 allows none."""
+    """The maximum number of event streams that can be open at once. 0 disables them."""
 
     cors_origins: Origins = Field(default=(), max_length=100)
     """Web pages that can use the API from a browser (CORS): origins such as https://app.example,
@@ -88,7 +88,7 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """Maximum fees paid for one wallet within 24 hours, in gwei (1,000,000 gwei = 0.001 ether)."""
 
     paymaster_day_gwei: int = Field(50_000_000, ge=1, le=10**15)
-    """Maximum fees paid for all wallets within 24 hours, in gwei."""
+    """The maximum total of the fees paid for all wallets within 24 hours, in gwei."""
 
     wallet_rpc_url: _PublicUrl | None = None
     """URL of a public RPC node, which visitors' wallets get when they add the chain. Default: none.
@@ -96,7 +96,7 @@ class WebSettings(DirectorySettings, FinalitySettings):
     machine."""
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
-    """debug, info, warning or error."""
+    """The log level: `debug`, `info`, `warning` or `error`."""
 
     @model_validator(mode="after")
     def _require_budgets(self) -> Self:

@@ -1,4 +1,4 @@
-"""A service's database: connections, migrations and owner."""
+"""Manages a service's database: its connections, its migrations and the record of its owner."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ from rackstream.types import Address, Digest
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
 HEAD: Final = "0024"
-"""The newest migration."""
+"""The revision number of the newest migration."""
 
 POOL_SIZE: Final = 8
 POOL_TIMEOUT_SECONDS: Final = 5.0
@@ -172,7 +172,7 @@ class Database:
 
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[AsyncConnection]:
-        """A connection whose queries all see the same snapshot."""
+        """Open a connection whose queries all see the same snapshot."""
         with translated_errors():
             async with self._engine.connect() as connection:
                 await connection.execution_options(isolation_level="REPEATABLE READ")
@@ -182,7 +182,7 @@ class Database:
 
     @asynccontextmanager
     async def writing(self) -> AsyncIterator[AsyncConnection]:
-        """A transaction, committed durably when the `with` block ends without an error."""
+        """Open a transaction. It is committed durably if the `with` block ends without an error."""
         with translated_errors():
             async with self._engine.begin() as connection:
                 await self.lock.admit(await unwrap(connection))
@@ -247,7 +247,7 @@ class Database:
         return DatabaseState(revision, None if row is None else _identity(row), holder, obstacle)
 
     async def migrate(self) -> None:
-        """Migrate the tables to this version. Raises StoreUnavailable and DatabaseDenied."""
+        """Migrate the tables to this release. Raises StoreUnavailable or DatabaseDenied."""
         async with self.writing() as connection:
             # Hosting providers often limit the time of a statement.
             await connection.execute(text("set local statement_timeout = 0"))
@@ -371,7 +371,7 @@ def _reconnect_if_read_only(context: ExceptionContext) -> None:
 
 
 def _revision(connection: Connection) -> str | None:
-    """The newest migration that was applied; None if the database is empty."""
+    """Return the newest migration that was applied, or None if the database is empty."""
     if not inspect(connection).has_table("alembic_version"):
         return None
     revision = connection.scalar(text("select version_num from alembic_version"))

@@ -21,7 +21,7 @@ LEAVES_AT_ONCE: Final = 20_000
 """Leaves per query. Reading in pages keeps a slow client from holding a database connection."""
 
 _LAST: Final = UINT64_MAX // 2
-"""The largest bigint."""
+"""The largest value of PostgreSQL's type `bigint`."""
 
 # A batch without receipts of its own collects the rest of earlier charges. It repeats the root of
 # an earlier batch, whose leaves are published with both.
@@ -102,7 +102,7 @@ class PublishedBatchStore:
         return [self._summary(row) for row in found[:limit]]
 
     async def find(self, kind: BatchKind, number: int) -> BatchSummary:
-        """A batch by its kind and number. Raises NotFound."""
+        """Find a batch by its kind and number. Raises NotFound."""
         query = text(f"{_BATCHES[kind]} and b.id = :id")
         row = (await self._database.read(query, {"id": number})).one_or_none()
         if row is None:
@@ -110,7 +110,7 @@ class PublishedBatchStore:
         return self._summary(row)
 
     async def find_root(self, root: Digest) -> BatchSummary:
-        """The first batch with this root. Raises NotFound."""
+        """Find the first batch with this Merkle root. Raises NotFound."""
         for batches in _BATCHES.values():
             query = text(f"{batches} and b.root = :root order by b.id limit 1")
             row = (await self._database.read(query, {"root": root})).one_or_none()

@@ -52,7 +52,7 @@ class SignedReportStore:
     async def list_round(
         self, reporter_set_id: int, epoch: Epoch, round_: int, signer: Address
     ) -> list[SignedReport]:
-        """The reports that `signer` signed in a round, in order of arrival."""
+        """List the reports that `signer` signed in a round, in order of arrival."""
         rows = await self._database.rows(
             _OF_ROUND,
             set_id=reporter_set_id,
@@ -69,7 +69,7 @@ class SignedReportStore:
         return int(row[0])
 
     async def list_epoch(self, reporter_set_id: int, epoch: Epoch) -> list[SignedReport]:
-        """All signed reports for an epoch, by round and in order of arrival."""
+        """List all signed reports for an epoch, sorted by round and then by arrival."""
         rows = await self._database.rows(_OF_EPOCH, set_id=reporter_set_id, epoch=epoch)
         return [_signed(row) for row in rows]
 

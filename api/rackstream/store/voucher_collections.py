@@ -19,7 +19,7 @@ from rackstream.store.tables.gateway import channels, charges, collected, collec
 from rackstream.types import Address, ClusterId, Digest, Signature
 
 Place = tuple[Address, Address, Work]
-"""The key under which charges are summed: payer, session key, and cluster with model."""
+"""The key under which charges are summed: the payer, the session key and the (cluster, model)."""
 
 _OPEN = select(collections).where(collections.c.collected_usd6.is_(None))
 
@@ -148,7 +148,7 @@ class CollectionStore:
         return record_of(Collection, rows[0]) if rows else None
 
     async def last(self) -> Collection | None:
-        """The newest completed collection; None if there is none."""
+        """Return the newest completed collection, or None if there is none."""
         query = (
             select(collections)
             .where(collections.c.tx_hash.is_not(None))
@@ -211,7 +211,7 @@ class CollectionStore:
             )
 
     async def of(self, collection_id: int) -> tuple[Collection, list[Digest]] | None:
-        """A collection and the leaves of its Merkle tree; None if it is unknown."""
+        """Load a collection and its Merkle leaves. Returns None if the id is unknown."""
         query = select(collections).where(collections.c.id == collection_id)
         row = (await self._database.read(query)).one_or_none()
         if row is None:

@@ -16,7 +16,7 @@ _NO_READING: Final = frozenset({
     "n/e", "n.a.", "<na>", "undefined", "not supported", "unknown error", "gpu is lost", "err!",
 })  # fmt: skip
 _MESSAGE: Final = re.compile(r"\[[A-Za-z /]+\]")
-"""Matches the messages that nvidia-smi writes in place of a value: [GPU requires reset]."""
+"""Matches messages that nvidia-smi writes in place of a value, like `[GPU requires reset]`."""
 
 # No-break spaces, also from files in Windows' code pages (see `table_lines`).
 _SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\u3000\udca0", " "))
@@ -96,7 +96,7 @@ def decimal_mark(text: str) -> str | None:
 
 
 def is_rounded(text: str) -> bool:
-    """Whether a spreadsheet has shortened the number: 1700000060000 is saved as 1.7E+12."""
+    """Whether a spreadsheet has rounded the number, such as 1700000060000 to `1.7E+12`."""
     spelled = text.strip()
     return (
         _ROUNDED.fullmatch(spelled) is not None
@@ -203,7 +203,7 @@ def _mark_of(
 
 
 def _with_point(text: str, mark: str | None) -> str:
-    """Rewrite a number with a decimal point, and drop thousands separators that are unambiguous."""
+    """Rewrite a number to use a decimal point, and drop its unambiguous thousands separators."""
     swapped = text.translate(_SWAP) if mark == "," else text
     found = _GROUPED.fullmatch(swapped)
     if found and (mark is not None or found[1] != ","):

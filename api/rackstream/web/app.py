@@ -1,4 +1,4 @@
-"""`rackstream web` as one application: pages for people, and the REST API for programs."""
+"""Builds the application of `rackstream web`, which serves the pages and the REST API."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Sources of GPU samples: NVML, dcgm-exporter and recorded traces."""
+"""Reads GPU samples from NVML, from NVIDIA's and AMD's exporters, and from recorded traces."""

@@ -1,4 +1,4 @@
-"""Wrappers of the contracts that take payments for inference."""
+"""Wraps the contracts that take payments for inference."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ModelRegistry(Contract):
     ABI = "ModelRegistry"
 
     async def owner_of(self, model_id: bytes, *, block: At = "latest") -> Address:
-        """A model's owner. Raises ContractReverted if the model is not registered."""
+        """Return a model's owner. Raises ContractReverted if the model is not registered."""
         owner, _ = await self.owner_and_weights(model_id, block=block)
         return owner
 
@@ -115,7 +115,7 @@ class InferencePayments(Contract):
         return None if call is None else breakdown_of(*call, collected.fields["entries"], short)
 
     def payers_in(self, events: Iterable[DecodedEvent]) -> set[Address]:
-        """The payers whose balance or channels these events changed."""
+        """Return the payers whose balance or channels were changed by these events."""
         payers: set[Address] = set()
         for event in events:
             if event.name in ("VouchersCollected", "Credited"):
@@ -133,11 +133,11 @@ class X402Settler(Contract):
     ABI = "X402Settler"
 
     async def pay_to(self, cluster_id: int, gateway: Address, *, block: At = "latest") -> Address:
-        """The address that receives payments for a cluster through a gateway."""
+        """Return the address that receives a cluster's payments through this gateway."""
         return Address(await self.read("payTo", cluster_id, gateway, block=block))
 
     async def pending_usd6(self, batch_id: bytes, *, block: At = "latest") -> int:
-        """The amount of a settled batch whose usage has not been reported."""
+        """Return the amount that a batch settled in advance, while its usage is unreported."""
         amount, _ = await self.read("pending", batch_id, block=block)
         return int(amount)
 
@@ -150,7 +150,7 @@ class X402Settler(Contract):
         return self.encode("settleAhead", work, payments)
 
     async def would_settle(self, cluster_id: ClusterId, payment: bytes, *, sender: Address) -> int:
-        """The amount that this payment would transfer if the gateway settled it now."""
+        """Simulate settling a payment now, and return the amount that it would transfer."""
         data = self.encode_settle_ahead(Work(cluster_id), payment)
         answer = await self.client.call(self.address, data, sender=sender)
         _, settled = self.abi.functions["settleAhead"].decode(answer)
@@ -162,7 +162,7 @@ class X402Settler(Contract):
         return self.encode("allocate", work, list(entries), list(credits), root)
 
     def credits_in(self, calldata: bytes) -> Sequence[int] | None:
-        """The credits in the calldata of `settle` or `allocate`; None for other calls."""
+        """Decode the `credits` argument of `settle` or `allocate`; None for other calls."""
         for name in ("settle", "allocate"):
             arguments = self.abi.functions[name].decode_arguments(calldata)
             if arguments:

@@ -1,4 +1,4 @@
-"""Old spellings of `rackstream income`, and of the verbs for a cluster's money."""
+"""Defines the legacy commands for income and for a cluster's money."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ withdraw_operating_cost = same("withdraw_operating_cost", commands.withdraw_cost
 @click.option("--kind", type=click.Choice(["sale", "insurance", "other"]), required=True)
 @click.option("--reference", type=Reference(), required=True, help="Contract or policy.")
 async def deposit_proceeds(run: Run, **options: object) -> None:
-    """Deposit the proceeds of a retired cluster's sale or insurance for its final holders."""
+    """Deposit a retired cluster's sale or insurance proceeds, to be paid to its final holders."""
     await commands.deposit_proceeds.call(run, again=True, **options)
 
 

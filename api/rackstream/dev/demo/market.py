@@ -117,7 +117,7 @@ class DemoMarket:
         return [*first, *await asyncio.gather(*(ask() for ask in asks[1:]))]
 
     async def settle(self, statements: Sequence[AgreedStatement]) -> None:
-        """Settle an hour of all leases, and forward the rent to the waterfall."""
+        """Settle one hour of every lease, and forward the rent to the waterfall."""
         keeper, cluster_id = dev_accounts.keeper(), self._opened.cluster_id
         for agreed in statements:
             await self._chain.call(

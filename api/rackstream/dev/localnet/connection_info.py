@@ -1,4 +1,4 @@
-"""Addresses, logs and example commands that `rackstream up` prints when everything is running."""
+"""Lists the addresses, logs and example commands that `rackstream up` prints once it is ready."""
 
 from __future__ import annotations
 
@@ -142,5 +142,5 @@ def _audit(chain_id: int, rpc_url: str, deployments: Path, reporter: str, gatewa
 
 
 def _command(*arguments: str) -> str:
-    """A `rackstream` command that also works if `rackstream` is not on PATH."""
+    """Build a `rackstream` command line that works even if `rackstream` is not on PATH."""
     return shlex.join([sys.executable, "-m", "rackstream", *arguments])

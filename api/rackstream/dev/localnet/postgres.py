@@ -1,4 +1,4 @@
-"""Temporary databases on a PostgreSQL server that is already running."""
+"""Creates temporary databases on a PostgreSQL server that is already running."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ _BACKLOG_SECONDS = 15
 """The pause between progress messages while the reporters catch up on missed hours."""
 
 _BUY_SECONDS = 3
-"""Pause between two rounds of the customers' requests."""
+"""The pause between two rounds of the customers' requests."""
 _SPENT_USD6_PER_SECOND = 2_000
 """The customers' spending rate. It is twice the first cluster's costs, so holders always earn."""
 _STARTING_SECONDS = 60

@@ -50,7 +50,7 @@ class Verdict(NamedTuple):
 
 
 class JudgedProof(NamedTuple):
-    """A verified proof, with the verdicts on its agent's GPUs."""
+    """A verified proof, with a verdict on each GPU of the agent that sent it."""
 
     id: Digest
     cluster_id: ClusterId

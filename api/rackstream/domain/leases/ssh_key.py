@@ -15,7 +15,7 @@ from typing import Final
 from rackstream.errors import InvalidInput, OutOfRange, Oversized
 
 MAX_KEY_BYTES: Final = 2_048
-"""The limit of `Leases.setKey`."""
+"""The maximum size of an SSH key that `Leases.setKey` accepts."""
 
 _RSA_BITS: Final = (2_048, 8_192)
 

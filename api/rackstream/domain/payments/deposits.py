@@ -18,7 +18,8 @@ _OFFSET: Final = 3 * 32
 
 
 def bound_nonce(purpose: bytes, payer: Address, reference: bytes) -> Digest:
-    """Derive a nonce that names the payer: keccak256(abi.encode(purpose, payer, reference))."""
+    """Derive a nonce that is bound to the payer: `keccak256(abi.encode(purpose, payer,
+    reference))`."""
     return keccak256(
         word(_OFFSET)
         + address_word(payer)
@@ -65,7 +66,7 @@ class DepositAuthorization:
     salt: bytes
 
     def message(self, stablecoin: Eip712Domain, payments: Address) -> TypedMessage:
-        """The message that the owner signs, in the stablecoin's EIP-712 domain."""
+        """Build the message that the owner signs, in the stablecoin's EIP-712 domain."""
         return receive_message(
             stablecoin,
             self.owner,

@@ -28,7 +28,7 @@ MILLION: Final = 10**6
 BPS: Final = 10_000
 
 MAX_PRICE: Final = 10**12
-"""A million dollars per million tokens."""
+"""The highest allowed price, which is a million dollars per million tokens."""
 
 MAX_MODEL_CHARS: Final = 128
 
@@ -48,7 +48,7 @@ _QUOTE_FIELDS: Final = (
 
 
 def gateway_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
-    """The EIP-712 domain of quotes and receipts."""
+    """Return the EIP-712 domain in which quotes and receipts are signed."""
     return Eip712Domain("Rackstream Gateway", "1", chain_id, inference_payments)
 
 
@@ -60,7 +60,7 @@ def model_hash(model: str) -> Digest:
 
 @dataclass(frozen=True, slots=True)
 class Price:
-    """10⁻⁶ dollars per million input tokens and per million output tokens."""
+    """The prices of input tokens and output tokens, each in 10⁻⁶ dollars per million tokens."""
 
     input: int
     output: int
@@ -129,7 +129,7 @@ class Quote:
         return Work(self.cluster_id, model_id_of(self.model_owner, self.model))
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the operator signs. `domain` comes from `gateway_domain`."""
+        """Build the message that the operator signs. `domain` comes from `gateway_domain`."""
         values = (
             int(self.cluster_id),
             model_hash(self.model),

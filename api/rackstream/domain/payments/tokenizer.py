@@ -28,7 +28,7 @@ _PARAGRAPH: Final = re.compile(r"\n[^\S\n]*\n\s*")
 
 
 def tokenize(text: str) -> list[str]:
-    """Split a text into tokens. Joining them gives the text again."""
+    """Split a text into tokens. Joining the tokens restores the text."""
     return _TOKEN.findall(text)
 
 
@@ -64,7 +64,7 @@ class PromptSource:
 
     @classmethod
     def of(cls, text: str) -> PromptSource:
-        """Make a source from a text. Raises InvalidInput if it contains no word."""
+        """Build a source of prompts from a text. Raises InvalidInput if the text has no words."""
         return cls(tuple(tokenize(prose(text))))
 
     def prompt(self, number: int, tokens: int) -> str:

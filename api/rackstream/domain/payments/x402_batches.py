@@ -24,7 +24,7 @@ class SettledPayment(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ExactBatch:
-    """The payments of a batch in order; None for a payment that failed."""
+    """The x402 payments of a batch, in order. A payment that failed is None."""
 
     payments: tuple[SettledPayment | None, ...]
 

@@ -36,7 +36,7 @@ class CostTerms:
     reserve_target_usd6: int = 0
 
     def max_cost(self, seconds: int) -> Fraction:
-        """The cost of a period with all GPUs at their maximum power."""
+        """Return the cost of running all GPUs at their maximum power for `seconds`."""
         return self._energy_cost(self._max_energy_wh(seconds)) + self._contracted_cost(
             self.gpu_count * seconds
         )
@@ -208,7 +208,7 @@ class WaterfallReplay:
         return Epoch(resolved + 1)
 
     def terms_at(self, epoch: Epoch) -> CostTerms:
-        """The specification that applies to an epoch. Raises Incoherent if there is none."""
+        """Return the specification that applies to an epoch. Raises Incoherent if none does."""
         for terms in reversed(self.terms):
             if terms.from_epoch <= epoch:
                 return terms
@@ -219,7 +219,7 @@ class WaterfallReplay:
         return Epoch((at - GRACE_SECONDS) // EPOCH_SECONDS - 1)
 
     def _resolved(self, at: int) -> Epoch:
-        """The last epoch whose energy can no longer change."""
+        """Return the last epoch whose reported energy can no longer change."""
         resolved = max(self._lapsed(at), self._last_final, self.first_epoch - 1)
         if self._waiting:
             resolved = min(resolved, self._waiting[0] - 1)
@@ -230,7 +230,7 @@ class WaterfallReplay:
         return self.last_epoch is not None and self._resolved(at) >= self.last_epoch
 
     def _final_cost(self, resolved: Epoch) -> Fraction:
-        """The cost of all epochs up to `resolved`, each by its own specification."""
+        """Sum the cost of all epochs up to `resolved`, using the specification of each epoch."""
         cost, until = Fraction(0), resolved + 1
         for terms in reversed(self.terms):
             start = max(terms.from_epoch, self.first_epoch)
@@ -242,7 +242,7 @@ class WaterfallReplay:
         return cost
 
     def _max_cost(self, start: int, end: int) -> Fraction:
-        """The maximum cost of a period, each second by its own specification."""
+        """Return the maximum cost of a period, using the specification in force at each second."""
         cost = Fraction(0)
         for terms in reversed(self.terms):
             since = max(terms.from_epoch * EPOCH_SECONDS, start)

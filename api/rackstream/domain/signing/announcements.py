@@ -1,4 +1,4 @@
-"""A service's URL, signed with the key that identifies its owner on chain."""
+"""Defines announcements: a service's URL, signed with the on-chain key of the service's owner."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Announcement:
         return self.service, self.signer, self.cluster_id
 
     def message(self, chain_id: int, metrics_oracle: Address) -> TypedMessage:
-        """The message to sign. The oracle's address identifies the platform."""
+        """Build the message to sign. The oracle's address identifies the platform."""
         domain = Eip712Domain("Rackstream Platform", "1", chain_id, metrics_oracle)
         service, url = keccak256(self.service.encode()), keccak256(self.url.encode())
         values = service, self.cluster_id, url, self.number

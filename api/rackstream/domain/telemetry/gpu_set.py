@@ -93,7 +93,8 @@ class GpuRecord:
 
     @property
     def leaf(self) -> Digest:
-        """keccak256(keccak256(abi.encode(gpuId, agent, fromMs, untilMs, sampleIntervalMs)))."""
+        """The GPU's Merkle leaf: `keccak256(keccak256(abi.encode(gpuId, agent, fromMs, untilMs,
+        sampleIntervalMs)))`."""
         return hash_leaf(
             self.gpu_id
             + address_word(self.agent)
@@ -146,7 +147,7 @@ class GpuSet:
     """A cluster's manifest: its registered GPUs, sorted by id."""
 
     def __init__(self, cluster_id: ClusterId, gpus: Iterable[GpuRecord]) -> None:
-        """Raises OutOfRange, Oversized, or Duplicated if a GPU occurs twice."""
+        """Build a manifest. Raises OutOfRange, Oversized, or (for a repeated GPU) Duplicated."""
         if not 1 <= cluster_id <= UINT32_MAX:
             raise OutOfRange("clusterId", cluster_id, 1, UINT32_MAX)
         self.cluster_id = cluster_id
@@ -184,11 +185,11 @@ class GpuSet:
 
     @cached_property
     def root(self) -> Digest:
-        """The Merkle root; must equal `gpuSetRoot` on chain."""
+        """The manifest's Merkle root, which must equal `gpuSetRoot` on chain."""
         return merkle_root(gpu.leaf for gpu in self.gpus)
 
     def proof(self, gpu_id: GpuId) -> list[Digest]:
-        """The Merkle proof that this GPU is registered. Raises UnknownGpu."""
+        """Return the Merkle proof that this GPU is registered. Raises UnknownGpu."""
         gpu = self._by_id.get(gpu_id)
         if gpu is None:
             raise UnknownGpu(to_hex(gpu_id), self.cluster_id)
@@ -212,7 +213,7 @@ class GpuSet:
 
     @classmethod
     def from_json(cls, value: object) -> GpuSet:
-        """Parse a manifest object. Raises subclasses of InvalidInput that name the value."""
+        """Parse a manifest object. Raises a subclass of InvalidInput that names the bad value."""
         value = parse_object(value, "manifest")
         gpus = parse_list(value.get("gpus"), "gpus")
         if len(gpus) > MAX_GPUS:
@@ -222,7 +223,7 @@ class GpuSet:
 
     @classmethod
     def from_manifest(cls, text: str | bytes) -> GpuSet:
-        """Parse a manifest's text. Raises subclasses of InvalidInput that name the value."""
+        """Parse a manifest's text. Raises a subclass of InvalidInput that names the bad value."""
         try:
             value = json.loads(text)
         except (ValueError, RecursionError) as error:

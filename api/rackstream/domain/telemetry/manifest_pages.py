@@ -140,7 +140,7 @@ class Difference:
 
     @classmethod
     def parse(cls, body: bytes) -> Difference:
-        """Parse a difference. Raises InvalidInput."""
+        """Parse the difference between two manifests. Raises InvalidInput."""
         fields, added = _message(body)
         base, root = (parse_digest(fields.get(key), key) for key in ("base", "root"))
         removed = [GpuId(gpu_id) for gpu_id in _digests(fields, "removed", PAGE_GPUS)]

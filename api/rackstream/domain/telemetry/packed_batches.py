@@ -21,14 +21,14 @@ HEADER: Final = Struct("<II20sQQQB32s65s")
 milliseconds, energy source, samples' Merkle root and signature."""
 
 ROOT_AT: Final = HEADER.size - 65 - 32
-"""The position of the samples' root in a packed batch."""
+"""The byte offset of the samples' Merkle root in a packed batch."""
 
 _ARRIVAL_AT: Final = ROOT_AT - 1 - 8
 
 _COUNT: Final = Struct("<I")
 
 SAMPLE: Final = Struct("<32sQHHQH")
-"""The fields of `Sample`, in their order."""
+"""The binary layout of a `Sample`, with its fields in their declared order."""
 
 
 class ReceivedBatch(NamedTuple):
@@ -86,7 +86,7 @@ class PackedBatch(NamedTuple):
         return Digest(self.packed[ROOT_AT : ROOT_AT + 32])
 
     def received(self, at_ms: int) -> bytes:
-        """A copy of `packed` with this time of arrival."""
+        """Return a copy of `packed` whose arrival time is `at_ms`."""
         packed = self.packed
         return packed[:_ARRIVAL_AT] + at_ms.to_bytes(8, "little") + packed[_ARRIVAL_AT + 8 :]
 

@@ -75,7 +75,8 @@ class ClusterReport:
         return self.figures.cluster_id
 
     def leaf(self, epoch: Epoch) -> Digest:
-        """keccak256(keccak256(abi.encode(clusterId, epoch, figures, sampleRoot)))."""
+        """Compute the Merkle leaf, `keccak256(keccak256(abi.encode(clusterId, epoch, figures,
+        sampleRoot)))`."""
         return hash_leaf(
             word(self.cluster_id) + word(epoch) + word(self.figures.pack()) + self.sample_root
         )
@@ -120,15 +121,15 @@ class Report:
 
     @property
     def figures(self) -> list[int]:
-        """Each cluster's figures packed into one word, sorted by cluster id, for the contract."""
+        """The figures as the contract takes them: one packed word per cluster, sorted by id."""
         return [cluster.figures.pack() for cluster in self.clusters]
 
     def digest(self, domain: Eip712Domain) -> Digest:
-        """The EIP-712 digest that a reporter signs. `domain` comes from `oracle_domain`."""
+        """Compute the EIP-712 digest that a reporter signs. `domain` comes from `oracle_domain`."""
         return self.message(domain).digest
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that a reporter signs. `domain` comes from `oracle_domain`."""
+        """Build the message that a reporter signs. `domain` comes from `oracle_domain`."""
         return report_message(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
         )
@@ -143,5 +144,5 @@ class Report:
         )
 
     def proof(self, cluster_id: ClusterId) -> list[Digest]:
-        """The Merkle proof of a cluster's leaf, for `verifyFigures` on chain. Raises NotFound."""
+        """Return a cluster's Merkle proof, for `verifyFigures` on chain. Raises NotFound."""
         return self._tree.proof(self.cluster(cluster_id).leaf(self.epoch))

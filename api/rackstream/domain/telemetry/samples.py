@@ -75,15 +75,15 @@ class Sample(NamedTuple):
 
     gpu: GpuId
     at_ms: int
-    """Unix milliseconds, uint64."""
+    """The time of the sample in Unix milliseconds, as a uint64."""
     busy_bps: int
-    """The share of time that the GPU was busy, 0 to 10,000."""
+    """The fraction of time that the GPU was busy, in basis points (0 to 10,000)."""
     billable_bps: int
     """The fraction of time that the GPU worked for customers, from 0 to `busy_bps`."""
     energy_mj: int
-    """Cumulative counter in millijoules, uint64; a decrease means that it was reset."""
+    """The cumulative energy in millijoules, as a uint64. A decrease means a counter reset."""
     xid: int
-    """NVIDIA XID of the last error, 0 for none; uint16."""
+    """NVIDIA's code (XID) for the last error, as a uint16. It is 0 if there was no error."""
 
 
 def checked_sample(sample: Sample) -> Sample:
@@ -188,12 +188,12 @@ class SampleBatch:
 
     @property
     def first_at_ms(self) -> int:
-        """The time of the earliest sample; 0 without samples."""
+        """The time of the earliest sample, or 0 if there are no samples."""
         return min(map(itemgetter(1), self.samples), default=0)
 
     @property
     def last_at_ms(self) -> int:
-        """The time of the latest sample; 0 without samples."""
+        """The time of the latest sample, or 0 if there are no samples."""
         return max(map(itemgetter(1), self.samples), default=0)
 
     @cached_property
@@ -360,14 +360,14 @@ class SampleSet:
 
     @property
     def root(self) -> Digest:
-        """The Merkle root; zero without samples."""
+        """The samples' Merkle root, or zero if there are no samples."""
         return self._tree.root
 
     def __len__(self) -> int:
         return len(self.samples)
 
     def proof(self, sample: Sample) -> list[Digest]:
-        """The Merkle proof of a sample. Raises NotFound."""
+        """Return the Merkle proof of a sample. Raises NotFound."""
         leaf = sample_leaf(sample)
         if leaf not in self._tree:
             raise NotFound(

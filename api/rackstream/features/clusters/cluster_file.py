@@ -222,7 +222,8 @@ def parse_spec_key(key: str, value: object) -> bytes | int:
 
 
 def documents_root(paths: Sequence[Path]) -> Digest:
-    """Merkle root over keccak256(keccak256(SHA-256 digest)) of each document; zero if none."""
+    """Compute the documents' Merkle root, or zero if there are none. Each leaf is
+    `keccak256(keccak256(sha256(document)))`."""
     return MerkleTree(hash_leaf(sha256_of(path)) for path in paths).root
 
 

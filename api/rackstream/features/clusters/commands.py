@@ -1,4 +1,4 @@
-"""The basic commands of `rackstream cluster`. `cli/cluster.py` adds those that span features."""
+"""Defines the basic `rackstream cluster` commands. `cli/cluster.py` adds cross-feature ones."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ class Document:
         return f"/cluster/{self.cluster_id}/documents/{self.sha256.hex()}"
 
     def read(self) -> bytes | None:
-        """The content; None if the file has changed since it was listed."""
+        """Return the document's content, or None if the file has changed since it was listed."""
         if self.content is not None:
             return self.content
         with suppress(OSError), self.path.open("rb") as file:

@@ -1,4 +1,4 @@
-"""JSON models of loans and consents, for the REST API and for `--json`."""
+"""Defines the JSON models of loans and consents, for the REST API and for `--json`."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class CallTerm(Model):
 
 
 class WaitingCall(Model):
-    """A proposed change to a cluster that waits for consents or for its execution."""
+    """A proposed change to a cluster. The change is waiting for consent or for execution."""
 
     id: Hash
     title: str = Field(description="A description of the call.")

@@ -1,4 +1,4 @@
-"""The trace of a payment as tables."""
+"""Builds the tables that show where a payment went."""
 
 from __future__ import annotations
 

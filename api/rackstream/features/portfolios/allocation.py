@@ -22,7 +22,7 @@ from rackstream.formatting import CENT, UNIT
 from rackstream.types import Address
 
 MAX_CLUSTERS: Final = 12
-"""Maximum clusters per purchase. The user signs each trade."""
+"""The maximum number of clusters in one purchase. The user has to sign each trade."""
 
 MIN_TRADE_USD6: Final = UNIT
 

@@ -151,7 +151,7 @@ def _plan(steps: Sequence[Step], takes: Sequence[Take], **fields: Any) -> Plan:
 
 
 class PurchasePlanner:
-    """Plans spread purchases. Raises NotFound if the deployment has no market."""
+    """Plans purchases across several clusters. Raises NotFound if the deployment has no market."""
 
     def __init__(self, reader: PortfolioReader) -> None:
         self._reader = reader
@@ -160,7 +160,7 @@ class PurchasePlanner:
         self._coin = platform.stablecoin
 
     async def propose(self, purchase: Purchase) -> Proposal:
-        """Choose the trades at the newest block. The buyer needs no dollars yet."""
+        """Choose the trades at the newest block. The buyer does not need to have the money yet."""
         reading, now = await newest_block(self._platform), await self._platform.now()
         block = reading.block
         if reason := await money_obstacle(self._coin, purchase.buyer):

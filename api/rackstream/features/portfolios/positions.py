@@ -71,13 +71,13 @@ class Position:
 
     @property
     def known_gain_usd6(self) -> int:
-        """The gain by book value, without shares that were transferred in or out."""
+        """The gain at book value, excluding shares that were transferred in or out."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         return got - self.paid_usd6 - self.transferred_usd6
 
     @property
     def gain_usd6(self) -> int | None:
-        """The gain by book value; None if the cost is unknown."""
+        """The gain at book value, or None if the position's cost is unknown."""
         return self.known_gain_usd6 if self.is_cost_known else None
 
     def without_transfers(self, bought: int, transferred: int) -> Position:
@@ -206,7 +206,7 @@ class Default(NamedTuple):
 def value_loans(
     account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
 ) -> Position:
-    """Value an account's loans to one cluster. Debt left at retirement counts as lost."""
+    """Value an account's loans to one cluster. Debt still unpaid when it retires counts as lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
     paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
@@ -247,7 +247,7 @@ def value_borrowing(account: AccountReading) -> Iterator[Position]:
 
 
 def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
-    """Value the loans that an account ever made against shares, by cluster."""
+    """Value all loans that an account has ever made against shares, by cluster."""
     lender, claimable = account.owner, {due.loan: due.usd6 for due in account.dues}
     loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
     for cluster_id in sorted({loan.id.cluster_id for loan in loans}):

@@ -1,4 +1,4 @@
-"""Reads a supplier's electricity prices, for hours or parts of them."""
+"""Reads a supplier's electricity prices, which are given per hour or per shorter interval."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from rackstream.tables.rows import Rows, is_total
 from rackstream.types import EPOCH_SECONDS
 
 MAX_PRICES: Final = 120_000
-"""The maximum number of prices: more than a year of five-minute intervals."""
+"""The maximum number of prices, which is enough for over a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
 """A bound above any wholesale price. It settles ambiguous numbers: "8,512" ct/kWh must mean 8.512,
@@ -62,7 +62,8 @@ class PowerPrices:
         return range(-(-first // EPOCH_SECONDS), self._epoch_of(last) + 1)
 
     def hourly(self, epochs: range) -> dict[int, Fraction]:
-        """Compute each hour's time-weighted mean price. Raises TableRefused if one is missing."""
+        """Compute each hour's time-weighted mean price. Raises TableRefused if a price is
+        missing."""
         times = sorted(time for time in self.by_time if self._epoch_of(time) in epochs)
         step = _step(times)
         shift = step * self.is_end

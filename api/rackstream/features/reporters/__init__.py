@@ -1,1 +1,1 @@
-"""Reporters, their figures, bonds and disputes."""
+"""Handles reporters, their figures and bonds, and disputes about the figures."""

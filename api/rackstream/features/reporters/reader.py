@@ -27,7 +27,7 @@ class Operator:
 
 @dataclass(frozen=True, slots=True)
 class ReporterSet:
-    """The active reporters, and the set that can replace them from `scheduled_at` on."""
+    """The active reporters, and the scheduled set that can take over at `scheduled_at` or later."""
 
     set_id: int
     quorum: int

@@ -1,4 +1,4 @@
-"""Types of the contracts that decide who may hold and move shares."""
+"""Defines the types used by the contracts that decide who may hold and move shares."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ def attestation_struct(attestation: Attestation) -> dict[str, Any]:
 def attestation_message(
     chain_id: int, identity: Address, attestation: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """The typed data (EIP-712) that a KYC provider signs for `IdentityRegistry.attest`."""
+    """Build the EIP-712 typed data that a KYC provider signs for `IdentityRegistry.attest`."""
     struct = contract_abi("IdentityRegistry").functions["attest"].entry["inputs"][0]
     fields = [{"name": part["name"], "type": part["type"]} for part in struct["components"]]
     return {

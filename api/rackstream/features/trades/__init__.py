@@ -1,1 +1,1 @@
-"""Holders buy and sell shares."""
+"""Lets holders buy and sell shares."""

@@ -1,4 +1,4 @@
-"""User-facing sentences about trades: summaries, price warnings and refusals."""
+"""Builds user-facing sentences about trades: summaries, price warnings and refusals."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ class CoveredOffer:
 
 @dataclass(frozen=True, slots=True)
 class ShareTrade:
-    """A trade. `number` is its position among its cluster's trades, from 1."""
+    """A trade. `number` is its position among its cluster's trades, counting from 1."""
 
     number: int
     offer_id: bytes
@@ -138,7 +138,7 @@ class TradeBook:
         return book
 
     def _apply(self, event: DecodedEvent) -> int:
-        """Apply an event, and return its cluster."""
+        """Apply an event, and return the id of the cluster that it concerns."""
         offer_id = event.fields["offerId"]
         if event.name == "OfferPosted":
             terms = ShareOffer(*event.fields["offer"])
@@ -300,7 +300,7 @@ class ShareOfferReader:
     async def trades_of(
         self, book: TradeBook, account: Address
     ) -> list[tuple[ClusterId, ShareTrade]]:
-        """An account's purchases and sales with their clusters, oldest first."""
+        """List an account's purchases and sales with their clusters, oldest first."""
         return [
             (cluster_id, (await self.trades_in(book, cluster_id, 1, number + 1))[0])
             for cluster_id, number in book.parties.of(account)
@@ -364,7 +364,7 @@ class TradeCache:
     async def best_offers(
         self, block: Block, cluster_id: int, *, is_sale: bool, taker: Address | None = None
     ) -> AsyncIterator[CoveredOffer]:
-        """The offers of one side that `taker` (default: anyone) can take, the best first."""
+        """List the sell or buy offers open to `taker` (default: anyone), best first."""
         offers = (await self.book(block)).open_offers(block.time, cluster_id)
         return self.reader.best_offers(offers, block.number, is_sale=is_sale, taker=taker)
 

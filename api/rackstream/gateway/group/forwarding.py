@@ -46,7 +46,7 @@ _CHANNELS_PATH: Final = "/v1/channels/"
 
 
 def partition_for(path: str, headers: Headers) -> int | None:
-    """The partition whose owner must answer a request; None if any process can."""
+    """Return the partition whose owner must answer a request, or None if any process can."""
     if path in _PAYERS_PATHS:
         payer = channel_payer(headers)
         return LEAD if payer is None else partition_of(payer)
@@ -81,7 +81,7 @@ class Forwarding:
         return hmac.compare_digest(secret, self._membership.peers.secret)
 
     async def _serve(self, partition: int, scope: Scope, receive: Receive, send: Send) -> bool:
-        """Serve a request here. Returns False if this process is not the owner."""
+        """Serve a request in this process. Returns False if it does not own the partition."""
         if partition not in self._membership.owned:
             return False
         self._membership.requests[partition] += 1

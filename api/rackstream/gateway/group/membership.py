@@ -91,7 +91,7 @@ class Membership:
             await self.step()
 
     async def when_leading(self, loop: Callable[[], Awaitable[None]]) -> None:
-        """Run a loop once this process owns LEAD. A process never gives up LEAD."""
+        """Run `loop` once this process owns the partition LEAD, which it then never gives up."""
         await self._is_leading.wait()
         await loop()
 

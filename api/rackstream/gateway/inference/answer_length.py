@@ -19,10 +19,10 @@ from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 
 SHORT_ANSWER_TOKENS: Final = 1_024
-"""A request without `max_tokens` must pay for an answer of at least this length."""
+"""The answer length, in tokens, that a request without `max_tokens` must at least pay for."""
 
 UNKNOWN_CONTEXT_TOKENS: Final = 4_096
-"""The longest answer if the model server does not report its context length."""
+"""The default limit on an answer's tokens if the model server reports no context length."""
 
 OFFERED_TOKENS: Final = 16_384
 OFFERED_USD6: Final = 1_000_000
@@ -68,7 +68,7 @@ class AnswerLength(NamedTuple):
         return Cost(least, charge(price, self.longest), offer, accepted)
 
     def output_tokens(self, request: InferenceRequest, price: Price, held_usd6: int) -> int:
-        """The length of each answer that `held_usd6` pays for, rounded down."""
+        """Return how many tokens per answer `held_usd6` pays for, rounded down."""
         if price.output == 0:
             return self.longest
         left = held_usd6 * MILLION - request.max_input * price.input

@@ -1,4 +1,4 @@
-"""Checks the fleet: clusters and quotes on chain, and model servers."""
+"""Checks a fleet's model servers, and checks its clusters and quotes against the chain."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ WITHDRAWAL_WINDOW_SECONDS: Final = 86_400
 _MAX_USED: Final = 4_096
 
 _ROOM_SHARE: Final = 4
-"""A request without `max_tokens` reserves at most its payer's spendable amount divided by this."""
+"""Unless its minimum cost is higher, a request reserves at most 1/4 of what can still be spent."""
 
 
 class LockState(StrEnum):
@@ -81,7 +81,7 @@ class Payer:
     channels: list[Channel] = field(default_factory=list)
 
     def free_usd6(self, now: int) -> int:
-        """The part of the payer's balance that is neither spent nor held."""
+        """Return the part of the payer's balance that is neither spent nor reserved."""
         balance = self.balance_usd6 + sum(channel.uncounted_usd6(now) for channel in self.channels)
         return min(balance - self.leaving_usd6(now), self.credit_usd6) - self.uncovered_usd6(now)
 
@@ -90,7 +90,7 @@ class Payer:
         return 0 if now >= self.withdrawable_at + WITHDRAWAL_WINDOW_SECONDS else self.requested_usd6
 
     def unspent_usd6(self) -> int:
-        """The payer's balance and locks at this gateway, less the uncollected charges."""
+        """The payer's balance plus its funds locked for this gateway, less uncollected charges."""
         return self.balance_usd6 + sum(
             channel.locked_usd6 - max(0, channel.spent_usd6 - channel.collected_usd6)
             for channel in self.channels
@@ -108,7 +108,7 @@ class Payer:
 
 @dataclass(slots=True)
 class Channel:
-    """The spending state of one session key. `signature` belongs to its highest voucher."""
+    """The spending state of one session key. `signature` is that of the key's highest voucher."""
 
     payer: Payer
     key: Address
@@ -190,7 +190,7 @@ class Channel:
         self.used_above_usd6 = self.promised_usd6
 
     def needed_usd6(self, max_usd6: int) -> int:
-        """Return the cumulative amount that the next voucher needs to cover `max_usd6` more."""
+        """Return the total that the next voucher must state so that it covers `max_usd6` more."""
         return max(self.spent_usd6 + self.held_usd6 + max_usd6, self.promised_usd6 + 1)
 
     def uncovered_usd6(self, now: int) -> int:

@@ -38,7 +38,7 @@ class Facilitator:
     settle_seconds: float = SETTLE_SECONDS
 
     def supported(self) -> dict[str, Any]:
-        """The supported kinds of payment, and the account that settles them."""
+        """Return the supported kinds of payment, and the account that settles them."""
         exact = self.exact
         return {
             "kinds": [

@@ -1,4 +1,4 @@
-"""The endpoint for the state of a cluster's nodes."""
+"""Defines the endpoint that reports the state of a cluster's GPU machines (nodes)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ nodes = APIRouter(tags=["clusters"])
 
 
 class Node(Model):
-    """An agent and its GPUs in service."""
+    """A GPU machine: its agent, and its GPUs that are in service."""
 
     agent: str
     gpus: int
@@ -28,7 +28,7 @@ class Node(Model):
 
 
 class NodeList(Model):
-    """A cluster's counts of nodes and GPUs, with one page of its nodes."""
+    """The number of nodes and GPUs in a cluster, with one page of the list of nodes."""
 
     nodes: int
     gpus: int

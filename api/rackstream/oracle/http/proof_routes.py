@@ -1,4 +1,4 @@
-"""Endpoints for challenges, for chips' proofs, and for the GPUs without a proof."""
+"""Defines the endpoints for challenges, for chips' proofs, and for listing GPUs without a proof."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ _PDI: Final = "^[0-9A-F]{16}$"
 
 
 class Challenge(Model):
-    """A reporter's signature of an hour. Agents derive the chips' nonce from these signatures."""
+    """A reporter's signature of an epoch number. Agents derive the chips' nonce from such
+    signatures."""
 
     epoch: int
     reporter: Account
@@ -63,7 +64,7 @@ class UnprovenGpu(Model):
 
 
 class UnprovenGpus(Model):
-    """The GPUs of a cluster that do not count in an hour."""
+    """A cluster's GPUs whose samples do not count in an hour."""
 
     cluster_id: int
     epoch: int

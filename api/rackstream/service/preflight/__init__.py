@@ -1,1 +1,1 @@
-"""Checks that `rackstream gateway check` and `rackstream oracle check` share."""
+"""Defines the checks that `rackstream gateway check` and `rackstream oracle check` share."""

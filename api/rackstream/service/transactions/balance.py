@@ -112,7 +112,7 @@ class BalanceForecaster:
 
     def __post_init__(self) -> None:
         self.failure: str | None = None
-        """Set by `watch_balance` while the account cannot pay for transactions."""
+        """The error that `watch_balance` sets while the account cannot pay for transactions."""
         self.is_doubted = asyncio.Event()
         """Set this event to have the balance read immediately."""
 

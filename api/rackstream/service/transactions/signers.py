@@ -35,10 +35,10 @@ class SigningAccount(Protocol):
         """
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
-        """Sign exactly this transaction."""
+        """Sign the transaction without changing any of its fields."""
 
     async def check(self) -> None:
-        """Check that the account is available, which updates `failure`. Nothing is signed."""
+        """Check that the account is available, and update `failure`. Nothing is signed."""
 
     async def close(self) -> None:
         """Close the connections. The account cannot be used afterwards."""
@@ -62,4 +62,4 @@ class LocalSigner:
         """Do nothing: a local key is always available."""
 
     async def close(self) -> None:
-        """Nothing to close."""
+        """Do nothing: a local key has no connections."""

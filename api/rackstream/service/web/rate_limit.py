@@ -29,7 +29,7 @@ from rackstream.service.web.problems import problem
 from rackstream.service.web.request_log import PROBES
 
 BURST_SECONDS: Final = 10
-"""A full allowance equals this many seconds of refills."""
+"""The number of seconds in which a client's empty allowance of requests refills completely."""
 
 _UNPAID: Final = "rackstream_unpaid"
 
@@ -55,7 +55,7 @@ class Allowance:
         self._full_at: dict[str, float] = {}
 
     def wait_seconds(self, address: str) -> float:
-        """Seconds until the client can send another request; 0 if it can now."""
+        """Return the seconds until the client may send another request, or 0 if it may now."""
         full_at = self._full_at.get(address)
         if full_at is None:
             return 0.0

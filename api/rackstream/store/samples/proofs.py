@@ -50,7 +50,7 @@ order by 1 on conflict do nothing
 
 
 class ProofStore:
-    """Stores GPU attestation proofs, with their chip claims and certificates. It only appends."""
+    """Stores GPU attestation proofs, chip claims and certificates. The store is append-only."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -129,7 +129,7 @@ class ProofStore:
         return list(map(_judged, rows))
 
     async def bodies(self, ids: Collection[Digest]) -> list[bytes]:
-        """The JSON of the stored proofs with these ids, sorted by id."""
+        """Load the JSON of the stored proofs with these ids, sorted by id."""
         import zstandard
 
         query = "select body from proofs where id = any(%(ids)s) order by id"

@@ -1,1 +1,1 @@
-"""Simulated customers, who lease GPUs and pay for inference."""
+"""Simulates customers who lease GPUs and pay for inference."""

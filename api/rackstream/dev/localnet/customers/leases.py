@@ -1,4 +1,4 @@
-"""Simulated customers that pay for leased GPU time after the oracle has measured it."""
+"""Simulates customers who pay for leased GPU time after the oracle has measured it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class LeaseCustomers:
         price_usd6: int,
         cluster_id: ClusterId | None = None,
     ) -> None:
-        """By default the customers lease from `opened`. `cluster_id` selects another cluster."""
+        """Set up customers who lease from `cluster_id`, or by default from the cluster `opened`."""
         self.cluster_id = cluster_id or opened.cluster_id
         self.price_usd6 = price_usd6
         self._opened = opened

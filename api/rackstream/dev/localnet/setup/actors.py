@@ -88,7 +88,7 @@ class Actors:
         await self.attest(attestation)
 
     async def attest(self, attestation: Attestation) -> None:
-        """Have the KYC provider sign an attestation and send it."""
+        """Sign an attestation as the KYC provider, and submit it on chain."""
         identity, provider = self.platform.identity, dev_accounts.kyc_provider()
         struct = astuple(attestation)
         digest = await self.chain.retry(lambda: identity.read("attestationDigest", struct))

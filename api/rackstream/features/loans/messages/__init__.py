@@ -1,4 +1,4 @@
-"""Sentences for the errors of a Vehicle and a Facility."""
+"""Builds user-facing sentences for the errors of the Vehicle and Facility contracts."""
 
 from __future__ import annotations
 

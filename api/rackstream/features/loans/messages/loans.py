@@ -171,7 +171,7 @@ def describe_lateness(loan: LoanReading) -> str:
 
 
 def multiple(bps: int | None) -> str:
-    """Format a ratio such as 2.03×, rounded down; a dash if there is none."""
+    """Format a ratio as in `2.03×`, rounded down. Returns a dash if `bps` is None."""
     return "–" if bps is None else f"{bps // BPS}.{bps % BPS // 100:02d}×"
 
 

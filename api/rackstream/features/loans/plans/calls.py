@@ -1,4 +1,4 @@
-"""Builds the calls that an offering's Vehicle contract makes once the cluster's offices consent."""
+"""Builds the calls that an offering's Vehicle contract makes once the required parties consent."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ class NoVehicle(NotFound):
 
 
 async def vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
-    """The cluster's Vehicle. Raises UnknownCluster, NoVehicle."""
+    """Return the cluster's Vehicle contract. Raises UnknownCluster or NoVehicle."""
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is None:
         raise NoVehicle(cluster_id, await platform.registry.read("issuerOf", cluster_id))

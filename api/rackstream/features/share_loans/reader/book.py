@@ -1,4 +1,4 @@
-"""Rebuilds loan offers and each loan's history from the events of ShareLoans. No I/O."""
+"""Rebuilds loan offers and each loan's history from ShareLoans events, without doing any I/O."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ class ShareLoanBook:
     running: Groups[int, ShareLoanId, LoanHistory] = field(default_factory=Groups)
     parties: Groups[Address, ShareLoanId, None] = field(default_factory=Groups)
     sales: Groups[Address, tuple[int, int], LoanEntry] = field(default_factory=Groups)
-    """The sales of collateral, by buyer and by borrower."""
+    """The sales of collateral, each listed under both its buyer and its borrower."""
     makers: Groups[Address, ClusterId, None] = field(default_factory=Groups)
     """The clusters in which each account has offered a loan."""
 

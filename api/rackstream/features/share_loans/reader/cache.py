@@ -86,13 +86,13 @@ class ShareLoanCache:
         return _by_urgency((loan for loan in loans if loan.id.cluster_id == cluster_id), block.time)
 
     async def loans_of(self, block: Block, account: Address) -> AccountShareLoans:
-        """An account's loans. Raises Busy if too many other accounts are being read."""
+        """Read an account's loans. Raises Busy if too many other accounts are being read."""
         if not (await self.book(block)).loans:
             return AccountShareLoans()
         return await self._account(block, account)
 
     async def position(self, block: Block, loan: ShareLoanId) -> LoanPosition | None:
-        """A borrower's newest loan; None if it never had one in the cluster."""
+        """Read a borrower's newest loan. Returns None if it never borrowed in the cluster."""
         is_known = loan in (await self.book(block)).loans
         return await self._position(block, loan) if is_known else None
 
@@ -102,7 +102,7 @@ class ShareLoanCache:
     async def for_sale(
         self, block: Block, limit: int, cluster_id: int | None = None
     ) -> list[LoanPosition]:
-        """Up to `limit` loans whose collateral can be bought, by cluster, the cheapest first."""
+        """List up to `limit` loans whose collateral is for sale, sorted by cluster, then price."""
         candidates = (
             loan
             for loan in (await self.book(block)).open_loans(cluster_id)
@@ -115,7 +115,7 @@ class ShareLoanCache:
         )
 
     async def lending(self, block: Block, after: int, limit: int) -> list[ClusterLending]:
-        """Summarise open offers and loans for up to `limit` clusters, after the id `after`."""
+        """Summarise open offers and loans for up to `limit` clusters with ids above `after`."""
         book = await self.book(block)
         offered = (id_ for id_ in book.standing.names() if any(book.open_offers(block.time, id_)))
 
