@@ -56,7 +56,7 @@ class RemoteKey:
 
 
 def well_known_key(index: int) -> bytes:
-    """The private key of this account of the test mnemonic."""
+    """Return the private key of the test mnemonic's account number `index`."""
     from eth_account.hdaccount import key_from_seed
 
     # BIP-39, without the library's slow check of the words.

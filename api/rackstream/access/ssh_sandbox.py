@@ -113,7 +113,7 @@ def _unprivileged() -> dict[str, Any]:
 
 
 def gpu_devices(uuids: Collection[str], driver: Path = _DRIVER) -> list[str]:
-    """The device files for these GPUs; none on a machine without NVIDIA's driver."""
+    """List these GPUs' device files. The list is empty on a machine without NVIDIA's driver."""
     devices = []
     for information in sorted(driver.glob("*/information")):
         fields = dict(re.findall(r"^(.+?):\s+(\S+)", information.read_text(), re.MULTILINE))
@@ -184,7 +184,7 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 def _supervisor(folder: Path) -> int | None:
-    """The process id of a lease's supervisor; None if it does not run."""
+    """Return the process id of a lease's supervisor, or None if it is not running."""
     with suppress(FileNotFoundError), (folder / "pid").open() as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

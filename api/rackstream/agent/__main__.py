@@ -211,7 +211,7 @@ async def _sample_and_send(
     source: Source,
     directory: Directory | None,
 ) -> None:
-    """Work until cancelled; then store the collected samples."""
+    """Sample the GPUs and send batches until cancelled. Then store the remaining samples."""
     async with httpx.AsyncClient(
         verify=tls_context(), timeout=settings.request_timeout_s
     ) as client:

@@ -138,7 +138,7 @@ class Outbox:
         self._db.close()
 
     def deliver_to(self, reporters: Sequence[str]) -> None:
-        """Replace the list of reporters, as opening the file does. Raises OutboxUnavailable."""
+        """Replace the list of reporters that batches are delivered to. Raises OutboxUnavailable."""
         with self._transaction():
             self._set_reporters(reporters)
         self._reporters = tuple(reporters)
@@ -199,7 +199,7 @@ class Outbox:
         return None if found is None else int(found[0])
 
     def next_for(self, reporter: str, after: int = 0) -> Delivery | None:
-        """The reporter's oldest undelivered batch with a sequence number above `after`."""
+        """Return the reporter's oldest undelivered batch with a sequence number above `after`."""
         found = self._db.execute(
             "select sequence, body from deliveries join batches using (sequence)"
             " where reporter = ? and sequence > ? order by sequence limit 1",
@@ -227,7 +227,7 @@ class Outbox:
             self._end(reporter, sequence)
 
     def expire(self, before_ms: int) -> int:
-        """Drop the deliveries of batches stored before `before_ms`; returns their number."""
+        """Drop the deliveries of batches stored before `before_ms`, and return how many."""
         with self._transaction():
             old = self._db.execute(
                 "select reporter, sequence from deliveries join batches using (sequence)"
@@ -240,7 +240,7 @@ class Outbox:
             return len(old)
 
     def refusals(self) -> list[Refusal]:
-        """The latest refusals, oldest first."""
+        """List the latest refusals, oldest first."""
         return [
             Refusal(*row)
             for row in self._db.execute(

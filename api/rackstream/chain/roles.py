@@ -61,7 +61,7 @@ HELD: Final[Mapping[str, int]] = {
     "ReporterRegistry": REPORTER_REGISTRY_ROLE,
     "Disputes": DISPUTES_ROLE,
 }
-"""Contract name → the role that this contract holds."""
+"""Maps a contract's name to the role that the contract holds."""
 
 RESTRICTED: Final[Mapping[str, Mapping[str, int]]] = {
     "ClusterRegistry": {
@@ -103,7 +103,7 @@ RESTRICTED: Final[Mapping[str, Mapping[str, int]]] = {
         "resumeInflow": GUARDIAN_ROLE,
     },
 }
-"""For each contract, its `restricted` functions and the role that a caller needs."""
+"""Maps each contract to its `restricted` functions, each with the role that a caller needs."""
 
 
 def over(power: int, cluster_id: int) -> int:
@@ -114,7 +114,7 @@ def over(power: int, cluster_id: int) -> int:
 
 
 def name_of(role: int) -> str | None:
-    """The name of a power or role; None if it is unknown."""
+    """Return the name of a platform role or of a cluster's role, or None if it is unknown."""
     power, cluster_id = role >> 32, role & MAX_CLUSTER_ID
     if role in _NAMES:
         return _NAMES[role]

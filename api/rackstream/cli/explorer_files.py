@@ -23,7 +23,8 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """How a contract was deployed. `arguments` are the constructor's, as ABI-encoded hex."""
+    """A contract's deployment. `arguments` holds the constructor's arguments, ABI-encoded as
+    hex."""
 
     name: str
     address: Address
@@ -109,7 +110,7 @@ def write_files(creation: Creation, directory: Path) -> Path:
 
 
 async def _contracts(platform: Platform) -> AsyncIterator[tuple[str, Address, int, str]]:
-    """Each contract's name and address, and the block and transaction that created it."""
+    """Yield each contract's name and address, and the block and transaction that created it."""
     deployment = platform.deployment
     shares = [("ClusterShare", share) for share in deployment.shares.values()]
     for name, record in [*deployment.singletons.items(), *shares]:

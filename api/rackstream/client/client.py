@@ -177,7 +177,7 @@ class Client:
         )
 
     def spending(self, days: int = DEFAULT_DAYS) -> list[Spending]:
-        """The API key's spending by day and model, newest first. Raises GatewayUnavailable."""
+        """Fetch the key's spending by day and model, newest first. Raises GatewayUnavailable."""
         return spending(self._http(), self._terms(), self._key.signer, self._key.payer, days)
 
     def receipts(self) -> Iterator[OwnReceipt]:
@@ -189,7 +189,7 @@ class Client:
 
     @property
     def channel(self) -> VoucherChannel:
-        """The channel that signs the vouchers, for example for an `AsyncPayingTransport`."""
+        """The payment channel that signs vouchers. It can be passed to `AsyncPayingTransport`."""
         with self._opening:
             if self._channel is None:
                 self._channel = self._open()
@@ -213,7 +213,7 @@ class Client:
         return client
 
     def get(self, path: str) -> dict[str, Any]:
-        """GET the JSON of a free endpoint, such as `/v1/models`. Raises GatewayUnavailable."""
+        """Fetch the JSON of a free endpoint, such as `/v1/models`. Raises GatewayUnavailable."""
         return get_json(self._http(), path)
 
     def close(self) -> None:

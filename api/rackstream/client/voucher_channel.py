@@ -142,7 +142,7 @@ class Terms:
         )
 
     def _differences(self, offer: Offer) -> list[tuple[str, object, object]]:
-        """Each term that differs: its name, the offered value, and the agreed value."""
+        """Find the terms that differ, each as its name, offered value and agreed value."""
         own = self.offer
         terms = [
             ("network", offer.network, own.network),
@@ -285,7 +285,7 @@ class VoucherChannel:
             self._promised = promised if promised > in_use else self._with_step(in_use)
 
     def _proven_amount(self, voucher: Voucher | None) -> int:
-        """Verify a voucher that the gateway shows, and return its amount. Raises OfferRefused."""
+        """Verify a voucher from the gateway, and return its amount. Raises OfferRefused."""
         if voucher is None:
             return 0
         own = (self.payer, self.key, self.terms.gateway)
@@ -346,7 +346,7 @@ class VoucherChannel:
         return self._promised
 
     def _with_step(self, needed_usd6: int) -> int:
-        """Add one step to the needed amount, as far as the limit allows."""
+        """Add a margin of `_step` to the needed amount, as far as the spending limit allows."""
         return max(needed_usd6, min(needed_usd6 + self._step, self._cap - _SPARE_USD6))
 
     def _consent(self, offer: Offer, sent: SignedVoucher) -> Lock | None:
@@ -392,7 +392,7 @@ class VoucherChannel:
 
 
 Promises = VoucherChannel
-"""An alias for programs written against release 0.1.0."""
+"""An alias of `VoucherChannel`, for programs written against release 0.1.0."""
 
 
 def parse_channel(content: bytes) -> ChannelState:

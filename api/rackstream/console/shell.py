@@ -1,4 +1,4 @@
-"""`rackstream console`: ape's console with this project's verbs."""
+"""Defines `rackstream console`, which opens ape's console with Rackstream's functions loaded."""
 
 from __future__ import annotations
 

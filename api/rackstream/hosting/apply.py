@@ -44,7 +44,7 @@ _REGISTRARS_FILE: Final = "registration.json"
 
 
 async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
-    """Run all steps. If another party must act first, print how and raise WaitingForPlatform."""
+    """Run all steps. If another party must act first, say so and raise WaitingForPlatform."""
     platform, is_own = run.platform, config.platform is None
     for warning in config.own_cluster.warnings() if config.own_cluster else ():
         run.warn(f"warning: {warning}")
@@ -131,7 +131,7 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
 
 
 async def _register(run: Run, config: Config) -> int:
-    """Register the cluster and open its funding, if necessary. Returns its id."""
+    """Register the cluster and open its funding, if necessary. Return the cluster's id."""
     platform, owner, cluster = run.platform, run.address, config.cluster
     cluster_id = await _find(run, config)
     if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:

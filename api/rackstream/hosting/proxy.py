@@ -1,4 +1,5 @@
-"""`rackstream serve --caddyfile`: a reverse proxy that adds TLS and hides the private routes."""
+"""Builds the output of `rackstream serve --caddyfile`, which configures a reverse proxy that adds
+TLS and hides the private routes."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ _PUBLIC: Final = {
 
 
 def caddyfile(config: Config) -> str:
-    """Build the configuration. Raises ConfigurationError if no service is public."""
+    """Build Caddy's configuration. Raises ConfigurationError if no service is public."""
     if not config.public_urls:
         raise ConfigurationError(
             f'no service is public: add publicUrl = "https://HOST" to [web], [reporter] or'

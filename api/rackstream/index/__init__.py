@@ -1,1 +1,1 @@
-"""The index behind the web pages: past events, and the state derived from them."""
+"""Indexes past events, and the state derived from them, for the web pages."""

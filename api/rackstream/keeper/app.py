@@ -1,4 +1,4 @@
-"""The keeper as a web application: health and metrics."""
+"""Wraps the keeper in a web application that serves its health checks and metrics."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ class ProcessFailure(RackstreamError):
 
 
 class PortTaken(ProcessFailure):
-    """Another program uses a port that a service needs."""
+    """A port that a service needs is in use by another program."""
 
     def __init__(self, what: str, port: int, remedy: str) -> None:
         super().__init__(f"port {port} for {what} is used by another program: {remedy}")
@@ -65,7 +65,7 @@ class Service(Protocol):
         """Start the service and wait until it is ready. Raises ProcessFailure."""
 
     def is_alive(self) -> bool:
-        """Whether it is running."""
+        """Whether the service is running."""
 
     def stop(self) -> None:
         """Stop the service and wait until it exits. Do nothing if it is not running."""
@@ -406,7 +406,7 @@ def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
 
 
 def service_environment(**values: str) -> dict[str, str]:
-    """A service's environment: this process's variables except Rackstream's, plus `values`."""
+    """Return this process's environment without `RACKSTREAM_*` variables, plus `values`."""
     inherited = {
         name: value for name, value in os.environ.items() if not name.startswith("RACKSTREAM_")
     }

@@ -1,1 +1,1 @@
-"""Lets AI assistants buy inference, by the Model Context Protocol."""
+"""Lets AI assistants buy inference through the Model Context Protocol."""

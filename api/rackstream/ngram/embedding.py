@@ -1,4 +1,4 @@
-"""Text embeddings from hashed counts of tokens and token pairs."""
+"""Computes text embeddings from hashed counts of tokens and token pairs."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from rackstream.domain.payments.tokenizer import count_chat_tokens, count_tokens
 from rackstream.errors import InvalidInput, Malformed
 
 TEXT_TOKENS: Final = 16
-"""Default maximum of tokens in a plain completion, as in OpenAI's API."""
+"""The default maximum number of tokens in a text completion, as in OpenAI's API."""
 
 DEFAULT_DIMENSIONS: Final = 256
 
@@ -27,7 +27,7 @@ _count_prompt = lru_cache(maxsize=16)(count_tokens)
 
 
 class ContextTooLong(InvalidInput):
-    """The request exceeds the context. The error has the `code` that OpenAI's clients expect."""
+    """The request exceeds the context length. `code` has the value that OpenAI's clients expect."""
 
     code = "context_length_exceeded"
 
@@ -68,7 +68,8 @@ class StreamOptions(_Body):
 
 
 class _Generating(_Body):
-    """Fields common to chat and text completions. With `ignore_eos`, the model never ends early."""
+    """The fields of both chat and text completions. With `ignore_eos`, the model never ends
+    early."""
 
     model: str
     max_tokens: Annotated[int, Field(ge=1)] | None = None
@@ -108,7 +109,7 @@ _UNSUPPORTED: Final[dict[str, tuple[Any, ...]]] = {
     "functions": (None, []),
     "response_format": (None, {"type": "text"}),
 }
-"""Unsupported fields, with the values that are accepted because they have no effect."""
+"""Maps each unsupported field to the values that are accepted because they have no effect."""
 
 
 class TextPart(_Body):
@@ -141,7 +142,7 @@ class ChatRequest(_Generating):
 
     @property
     def limit(self) -> int | None:
-        """The maximum tokens of the answer; None if it may fill the context."""
+        """The maximum number of tokens in the answer, or None if it may fill the context."""
         return self.max_completion_tokens or self.max_tokens
 
 
@@ -181,7 +182,7 @@ class TokenizeRequest(_Body):
 
     @property
     def count(self) -> int:
-        """The number of tokens. Raises Malformed unless there is either a prompt or messages."""
+        """Count the tokens. Raises Malformed unless exactly one of prompt and messages is set."""
         if (self.prompt is None) == (self.messages is None):
             raise Malformed("prompt", self.prompt, "either a prompt or messages")
         if self.messages is not None:
@@ -190,6 +191,6 @@ class TokenizeRequest(_Body):
 
 
 def check_context(prompt_tokens: int, limit: int, context_tokens: int) -> None:
-    """Raises ContextTooLong if prompt and answer together exceed the context."""
+    """Raise ContextTooLong if the prompt and the answer together exceed the context length."""
     if prompt_tokens + limit > context_tokens:
         raise ContextTooLong(prompt_tokens, limit, context_tokens)

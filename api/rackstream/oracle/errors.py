@@ -1,4 +1,4 @@
-"""Errors that only a reporter raises."""
+"""Defines the errors that only a reporter raises."""
 
 from __future__ import annotations
 

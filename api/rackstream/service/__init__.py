@@ -1,1 +1,1 @@
-"""The code that all servers share."""
+"""Provides the code that all servers share."""

@@ -37,7 +37,7 @@ LOST: Final = (
     psycopg.InterfaceError,
     errors.IdleInTransactionSessionTimeout,
 )
-"""Errors that mean a lost connection."""
+"""The errors which mean that the connection was lost."""
 
 # PostgreSQL reports a schema that the role may not use as missing.
 _DENIED: Final = (errors.InsufficientPrivilege, errors.InvalidSchemaName)
@@ -123,7 +123,7 @@ class WatchedConnection(psycopg.AsyncConnection):
         return connection
 
     async def scalar(self, query: str, *values: object) -> Any:
-        """The first column of the first row; None if there is no row."""
+        """Return the first column of the query's first row, or None if there is no row."""
         row = await (await self.execute(query.encode(), values or None)).fetchone()
         return None if row is None else row[0]
 

@@ -19,7 +19,7 @@ from rackstream.store.journal import StoredReceipt, stored_receipt
 from rackstream.types import UINT64_MAX, Address
 
 _LAST: Final = UINT64_MAX // 2
-"""The largest bigint."""
+"""The largest value of PostgreSQL's type `bigint`."""
 
 # One index scan for each key, because a payer can have a million receipts. x402 payments have no
 # key. The batches are looked up for the receipts of the page alone.
@@ -148,13 +148,13 @@ class DailySpending:
         ]
 
     async def run(self) -> None:
-        """Add new receipts to the sums until cancelled. Raises StoreUnavailable."""
+        """Add new receipts to the spending totals until cancelled. Raises StoreUnavailable."""
         while True:
             if not await self.add():
                 await asyncio.sleep(_PAUSE_SECONDS)
 
     async def add(self, limit: int = _STEP) -> bool:
-        """Add the next `limit` receipts to their keys' sums. Returns whether more are waiting."""
+        """Add up to `limit` new receipts to their keys' totals. Return whether more remain."""
         async with self._database.writing() as connection:
             # A former leader may not have finished. Readers are not blocked.
             await connection.execute(text("lock table daily_spending in exclusive mode"))

@@ -86,7 +86,7 @@ class Position:
 
 
 def _upsert(table: Table) -> Insert:
-    """Insert a row, or replace the one with its primary key."""
+    """Build a statement that inserts a row, or replaces the row with the same primary key."""
     adding = insert(table)
     others = [column.name for column in table.columns if not column.primary_key]
     return adding.on_conflict_do_update(
@@ -137,7 +137,7 @@ class ReportStore:
         self._database = database
 
     async def position(self) -> Position | None:
-        """The last block that was read; None before the first."""
+        """Return the last block that was indexed, or None if none has been indexed yet."""
         rows = await self._database.rows(_POSITION)
         return Position(rows[0].block_number, Digest(rows[0].block_hash)) if rows else None
 
@@ -167,7 +167,7 @@ class ReportStore:
             await connection.execute(delete(cursor))
 
     async def counted(self, cluster_id: ClusterId, epoch: Epoch) -> CountedEpoch | None:
-        """The figures that the contract accepted for a cluster's epoch."""
+        """Return the figures that the contract accepted for a cluster's epoch."""
         for row in await self._database.rows(_COUNTED, cluster_id=cluster_id, epoch=epoch):
             return record_of(CountedEpoch, row, figures=int.from_bytes(row.figures))
         return None
@@ -177,7 +177,7 @@ class ReportStore:
         return _posted(rows[0]) if rows else None
 
     async def last_counted(self) -> dict[ClusterId, Epoch]:
-        """The newest epoch that the contract accepted, for every cluster with one."""
+        """Map each cluster to its newest epoch that the contract accepted, if it has one."""
         query = select(counted.c.cluster_id, func.max(counted.c.epoch)).group_by(
             counted.c.cluster_id
         )
@@ -185,7 +185,7 @@ class ReportStore:
         return {ClusterId(row[0]): Epoch(row[1]) for row in rows}
 
     async def waiting(self) -> list[WaitingFigures]:
-        """The clusters with figures that are not final yet, oldest epoch first."""
+        """List the clusters with figures that are not final yet, oldest epoch first."""
         rows = await self._database.rows(_WAITING)
         return [WaitingFigures(ClusterId(row[0]), Epoch(row[1]), *row[2:]) for row in rows]
 

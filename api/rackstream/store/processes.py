@@ -25,7 +25,7 @@ _SENDING_LOCK: Final = text("select pg_advisory_xact_lock(0, 4)")
 
 
 def partition_of(payer: Address) -> int:
-    """The partition of a payer's channels. `store.journal` has the same rule in SQL."""
+    """Return the partition of a payer's channels. `store.journal` has the same rule in SQL."""
     return int(payer[-2:], 16) % PAYER_PARTITIONS
 
 
@@ -62,7 +62,7 @@ class ProcessStore:
         )
 
     async def all(self) -> list[Process]:
-        """All processes, ordered by id."""
+        """List all processes, ordered by id."""
         owned = (
             select(func.array_agg(partitions.c.number))
             .where(partitions.c.process_id == processes.c.id)

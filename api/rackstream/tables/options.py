@@ -1,4 +1,4 @@
-"""The command-line option that describes a table."""
+"""Defines the command-line option that describes the layout of a user's table."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Web pages that show clusters and portfolios, read from the chain."""
+"""Serves the web pages, which show clusters and portfolios as read from the chain."""

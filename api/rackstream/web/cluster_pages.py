@@ -1,4 +1,4 @@
-"""A cluster's page, and its documents."""
+"""Serves a cluster's page and its documents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs calls of a GPU driver, which can block for ever, with a deadline."""
+"""Calls a GPU driver with a deadline, because such calls can block for ever."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class DriverCalls(Generic[T]):
         return self._running is not None and not self._running.done()
 
     async def run(self, call: Callable[[], T], seconds: float) -> T:
-        """The result or exception of `call`. Raises CallHangs."""
+        """Run `call` in a thread, and return its result. Raises its exception, or CallHangs."""
         if self.hangs:
             raise CallHangs("an earlier call of the driver has not returned")
         running = self._running = Future[T]()

@@ -27,7 +27,7 @@ SLOWDOWN_MS: Final = 600_000
 SLOWDOWN_PERCENT: Final = 60
 
 _HARDWARE_SLOWDOWN: Final = 0x08 | 0x40 | 0x80
-"""NVML's reasons for lower clocks: hardware slowdown, thermal slowdown, power brake."""
+"""The NVML flags for lowered clocks: hardware slowdown, thermal slowdown and power brake."""
 
 _RESETS: Final = frozenset({1, 2, 4, 6, 7})
 """The NVML recovery actions that count as down: any reset (GPU or bus) or reboot."""
@@ -106,7 +106,7 @@ def gravest_event(earlier: int, later: int) -> int:
 
 
 def _code_of(xid: int, vitals: Vitals) -> int:
-    """The code with which a sample reports an XID error."""
+    """Return the code under which a sample reports an XID error from NVIDIA's driver."""
     is_fatal = xid in _RESET_XIDS or (xid in _NVLINK_XIDS and vitals.recovery_action is None)
     return xids.RESET_NEEDED if is_fatal else xid
 

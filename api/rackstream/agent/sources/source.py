@@ -1,4 +1,4 @@
-"""The interface of all sources of GPU samples."""
+"""Defines the interface that every source of GPU samples implements."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ class Source(Protocol):
         """The names of the GPUs that this source has sampled or will sample."""
 
     def name_of(self, gpu: GpuId) -> str:
-        """The GPU's UUID. Falls back to the GPU's id if the UUID is unknown."""
+        """Return the GPU's UUID, or the GPU's id if the UUID is unknown."""
 
     async def release(self) -> None:
         """Close the GPUs, so that they can be reset. The next `collect` opens them again."""
 
     async def close(self) -> None:
-        """Close the source for good."""
+        """Close the source permanently."""

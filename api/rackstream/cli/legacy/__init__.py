@@ -1,1 +1,1 @@
-"""The legacy commands ("old spellings"): `rackstream run NAME` and `ape run NAME`, by feature."""
+"""Defines the legacy commands `rackstream run NAME` and `ape run NAME`, grouped by feature."""

@@ -1,4 +1,4 @@
-"""Old spellings of `rackstream reporter` and `rackstream dispute`."""
+"""Defines the old names of the commands `rackstream reporter` and `rackstream dispute`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The old spelling of `rackstream share-loan`."""
+"""Defines the old name of the command `rackstream share-loan`."""
 
 from __future__ import annotations
 

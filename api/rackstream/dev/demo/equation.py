@@ -1,4 +1,4 @@
-"""A checked equation with its expected and actual value."""
+"""Defines an equation that the demo checks, with its expected and actual values."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The local clusters' specifications, prices and contracts. `setup/` puts them on a chain."""
+"""Defines the local clusters' specifications, prices and contracts. `setup/` deploys them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SHARE = 10**6
 YEAR_SECONDS = 365 * 86_400
 
 PRICE_PER_GPU_USD6 = 25_000 * USD
-"""The price of one used H100 in 2026, installed."""
+"""The price of one used H100 in 2026, including installation."""
 IDLE_WATTS, MAX_WATTS = 100, 700
 
 CUSTOMER_FUNDS_USD6 = 10**9 * USD
@@ -30,14 +30,14 @@ MODEL = "rackstream-ngram"
 SLOTS = 64
 
 ROYALTY_BPS = 300
-"""The model owner's royalty, in 1/10,000 of the payments."""
+"""The model owner's royalty, in basis points of each payment."""
 
 PRICE = Price(30 * USD, 60 * USD)
 """The price per million input and output tokens. It is OpenAI's price of GPT-4 in November 2023,
 when the trace of requests was recorded."""
 
 MARKET_PRICE = Price(1 * USD, 5 * USD)
-"""The token price on `rackstream up`, typical of a small model today."""
+"""The price per million input and output tokens in `rackstream up`, typical of a small model."""
 
 
 @dataclass(frozen=True)
@@ -58,7 +58,7 @@ class LocalCluster:
     gpus: GpuSet
     spec: ClusterFile
     financing: LocalFinancing | None = None
-    """The cluster's offering and loan. None if this run did not hold the offering."""
+    """The cluster's offering and loan. It is None unless this run carried out the offering."""
 
     def term(self, field: str) -> int:
         value = self.spec.spec[field]

@@ -75,7 +75,7 @@ class Launcher:
         self._errors.close()
 
     def fork(self, program: PythonProgram) -> Process | None:
-        """Start a program; None if this system does not fork. Raises ProcessFailure."""
+        """Fork a program, or return None if this system cannot fork. Raises ProcessFailure."""
         request = {
             "name": program.name,
             "module": program.module,

@@ -20,7 +20,7 @@ ACT_DAY: Final = _EXECUTE_DAY + 14
 _AGAINST, _FOR = 0, 1
 
 VehicleCall = tuple[Contract, str, *tuple[object, ...]]
-"""A contract, its function and the arguments."""
+"""A call, given as the contract, the function's name and the arguments."""
 
 
 class HolderVote:
@@ -71,7 +71,7 @@ class HolderVote:
         return []
 
     def counted(self) -> tuple[int, int]:
-        """Read the votes for and against from the governor contract, in 10⁻⁶ shares."""
+        """Read the yes and no votes from the governor contract, in 10⁻⁶ shares."""
         [(against, in_favour, _)] = self._offered.chain.read(
             (self._offered.governor, "proposalVotes", (self._id,))
         )

@@ -1,4 +1,5 @@
-"""Deploys the contracts, offers a cluster's shares, installs and tests its GPUs, and lends."""
+"""Deploys the contracts, offers a cluster's shares, installs and tests its GPUs, and makes
+loans."""
 
 from __future__ import annotations
 
@@ -73,7 +74,7 @@ _DOCUMENT: Final = keccak256(b"a document of a scenario")
 
 @dataclass(frozen=True)
 class Investor:
-    """An investor who subscribed whole shares."""
+    """An investor who subscribed for a number of whole shares."""
 
     account: Account
     shares: int
@@ -84,7 +85,7 @@ class OfferedCluster:
     chain: QuietChain
     plan: LifePlan
     platform: Platform
-    """The platform, whose client is closed. Make all calls through `chain`."""
+    """The platform. Its chain client is closed, so make all calls through `chain`."""
     offering: Contract
     vehicle: Contract
     governor: Contract
@@ -149,7 +150,7 @@ def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluste
 async def _offer(
     actors: Actors, chain: QuietChain, plan: LifePlan, offered_at: int
 ) -> OfferedCluster:
-    """Open the offering, and admit everybody who will hold something."""
+    """Open the offering, and admit all the investors, lenders, bidders and the buyer."""
     platform, cluster_id = actors.platform, ClusterId(1)
     cluster = _cluster(plan, closes_at=offered_at + OPEN_DAYS * DAY)
     await local_offering.offer(actors, cluster_id, cluster, SPONSOR)
@@ -212,13 +213,13 @@ def refinancing_ceiling_usd6(plan: LifePlan) -> int:
 
 
 def opening(loan: LoanPlan, until: int, payee: str) -> tuple[object, list[int]]:
-    """The arguments of a facility's `open`. Lenders can deposit before `until`."""
+    """Build the arguments of `Facility.open`. Lenders can deposit before `until`."""
     terms = (loan.principal_usd6, loan.rate_bps, until, 60 * DAY, payee, ZERO_ADDRESS)
     return terms, list(level_payments(loan.rate_bps, loan.payments))
 
 
 def _first_loans(offered: OfferedCluster) -> list[tuple[Account, LoanPlan, Contract]]:
-    """Lender, terms and facility of each loan that pays for the GPUs."""
+    """List the lender, terms and facility of each loan that pays for the GPUs."""
     loans = zip(LENDERS, offered.plan.facilities, offered.facilities, strict=False)
     return [(lender, loan, facility) for lender, loan, facility in loans if loan.principal_usd6]
 
@@ -275,7 +276,7 @@ def sell_shares(offered: OfferedCluster) -> None:
 
 
 def install(offered: OfferedCluster) -> int:
-    """Register serial numbers, go live and open the loans. Returns the first measured second."""
+    """Register the GPUs, go live and open the loans. Return the time when measuring starts."""
     chain, live_at = offered.chain, offered.live_at
     spec = _spec(offered.plan) | {"gpuSetRoot": _DOCUMENT}
     schedule = call(TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // HOUR, spec)

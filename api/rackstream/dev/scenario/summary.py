@@ -63,7 +63,7 @@ def ratio(bps: int) -> str:
 
 
 def _short(usd6: int) -> str:
-    """Format as whole dollars, as millions (from $100m), or as billions (from $10bn)."""
+    """Format an amount in whole dollars, in millions (from $100m), or in billions (from $10bn)."""
     whole = usd6 // 10**6
     if whole >= 10**10:
         return f"${whole / 10**9:,.2f}bn"
@@ -133,7 +133,7 @@ def _years(outcome: LifeOutcome) -> Table:
     is_ahead = outcome.plan.months_in_advance > 0
 
     def year(month: MonthResult) -> int:
-        """Return the year of the scenario in which this payday's rent is earned."""
+        """Return the scenario's year in which the rent that is paid in `month` is earned."""
         first = min(month.number, paid[-1].number - 1) if is_ahead else max(month.number - 1, 0)
         return first // _MONTHS_A_YEAR + 1
 

@@ -1,4 +1,4 @@
-"""The reporters' statement of missing GPU time (`contracts/market/interfaces/ILeases.sol`)."""
+"""Defines the statement in which reporters attest a lease's missing GPU time (see ILeases.sol)."""
 
 from __future__ import annotations
 

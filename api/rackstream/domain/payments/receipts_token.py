@@ -23,7 +23,7 @@ from rackstream.types import SIGNATURE_BYTES, Address, Digest
 PREFIX: Final = "rr_"
 
 MAX_TOKEN_SECONDS: Final = 3_600
-"""The longest time for which a token is valid."""
+"""The maximum number of seconds for which a token is valid."""
 
 _FIELDS: Final = (
     ("payer", "address"),
@@ -71,7 +71,7 @@ class ReceiptsToken:
         return cls(to_address(payer), to_address(key), int.from_bytes(expiry), signature)
 
     def text(self) -> str:
-        """The token itself, a secret until it expires."""
+        """The token as text. It must be kept secret until it expires."""
         content = (
             address_bytes(self.payer)
             + address_bytes(self.key)
@@ -94,7 +94,7 @@ class ReceiptsToken:
             )
 
     def require_signed(self, domain: Eip712Domain, gateway: Address) -> None:
-        """Check that the private key of `key` signed the token. Raises BadApiKey."""
+        """Check that the address `key` signed the token. Raises BadApiKey."""
         try:
             require_signer(self.digest(domain, gateway), self.signature, self.key)
         except BadSignature as error:
@@ -104,5 +104,5 @@ class ReceiptsToken:
 def receipts_request(
     domain: Eip712Domain, payer: Address, gateway: Address, expires_at: int
 ) -> TypedMessage:
-    """The message that a payer or session key signs. `domain` comes from `gateway_domain`."""
+    """Build the message that a payer or session key signs. `domain` is from `gateway_domain`."""
     return TypedMessage(domain, "ReceiptsRequest", _FIELDS, (payer, gateway, expires_at))

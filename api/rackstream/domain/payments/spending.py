@@ -1,4 +1,4 @@
-"""A customer's spending, as a gateway reports it."""
+"""Models a customer's spending, as a gateway reports it."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ MAX_USD6: Final = 2**56 - 1
 """The largest cumulative amount of a channel or voucher."""
 
 MAX_LOCK_SECONDS: Final = 86_400
-"""The longest duration of a lock."""
+"""The maximum duration of a lock on a customer's balance, in seconds."""
 
 MAX_PARTS: Final = 127
 MAX_PLACE: Final = 255
@@ -80,7 +80,7 @@ def voucher_message(
 def account_voucher_message(
     domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int
 ) -> TypedMessage:
-    """The voucher message for a contract account, which validates it by ERC-1271."""
+    """Build the voucher message for a contract account, which validates it by ERC-1271."""
     values = (payer, gateway, cumulative_usd6)
     return TypedMessage(domain, "AccountVoucher", _VOUCHER_FIELDS, values)
 
@@ -180,7 +180,7 @@ class Voucher:
         }
 
     def require_signed(self, domain: Eip712Domain) -> None:
-        """Check the signature. Raises BadSignature with the actual signer."""
+        """Check the signature. Raises BadSignature, which names the actual signer."""
         message = voucher_message(domain, self.payer, self.gateway, self.cumulative_usd6)
         require_signer(message.digest, self.signature, self.key)
 
@@ -254,7 +254,7 @@ class Lock:
         return lock_message(domain, self.payer, self.key, self.gateway, self.cover_usd6, self.until)
 
     def require_signed(self, domain: Eip712Domain) -> None:
-        """Check the signature. Raises BadSignature with the actual signer."""
+        """Check the signature. Raises BadSignature, which names the actual signer."""
         require_signer(self.message(domain).digest, self.signature, self.key)
 
 

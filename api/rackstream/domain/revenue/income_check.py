@@ -31,7 +31,7 @@ LATE_DAYS: Final = 31 + 10
 
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
-"""Once a cluster is this old, the result `unchecked` is a warning."""
+"""The age of a cluster, in days, from which the result `unchecked` counts as a warning."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
 """The days of history needed: those that are compared, and one earlier month as a benchmark."""

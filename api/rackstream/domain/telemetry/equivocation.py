@@ -33,7 +33,7 @@ from rackstream.types import (
 
 @dataclass(frozen=True, slots=True)
 class SignedReport:
-    """A report with one reporter's signature. `figures` are packed words, ascending by cluster."""
+    """A report with one reporter's signature. `figures` are packed words, sorted by cluster id."""
 
     reporter_set_id: int
     epoch: Epoch
@@ -43,13 +43,13 @@ class SignedReport:
     signature: Signature
 
     def digest(self, domain: Eip712Domain) -> Digest:
-        """The signed digest. `domain` comes from `oracle_domain`."""
+        """Compute the signed digest. `domain` comes from `oracle_domain`."""
         return report_message(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
         ).digest
 
     def signer(self, domain: Eip712Domain) -> Address:
-        """The signer's account. `domain` comes from `oracle_domain`. Raises BadSignature."""
+        """Recover the signer. `domain` comes from `oracle_domain`. Raises BadSignature."""
         return recover(self.digest(domain), self.signature)
 
 

@@ -24,7 +24,7 @@ class Rules:
     """One version of the rules. It has a field for each rule that differs between versions."""
 
     draining_xids: frozenset[int]
-    """The errors that count as downtime."""
+    """The GPU error codes (XIDs) that count as downtime."""
     is_sharded: bool = False
     """Whether samples are grouped into shards (see `sample_tree`). If not, one flat tree covers all
     samples (`SampleSet`), and proposals list individual batches."""
@@ -39,7 +39,7 @@ class Rules:
 
 
 FIRST_VERSION: Final = 1
-"""The version that applies from epoch 0. Reporters that publish no version use it."""
+"""The rules version from epoch 0 on. A reporter that publishes no version uses this one."""
 
 RULES: Final[dict[int, Rules]] = {
     FIRST_VERSION: Rules(DRAINING_XIDS_1),
@@ -57,11 +57,11 @@ DEFAULT_SWITCH_OVERS: Final[Mapping[int, Epoch]] = {
 """The epoch in which each version after 1 starts, unless the deployment record has a schedule."""
 
 NEW_SWITCH_OVERS: Final[Mapping[int, Epoch]] = {4: Epoch(1)}
-"""The schedule that is written into the record of a new deployment."""
+"""The first epoch of each later rules version, as written into a new deployment's record."""
 
 
 class RuleDifference(NamedTuple):
-    """The first epoch in which two reporters use different rules, and each one's version."""
+    """The first epoch in which two reporters use different rules, and each reporter's version."""
 
     epoch: Epoch
     own: int
@@ -111,7 +111,7 @@ class RuleSchedule:
         return RULES[self.version_at(epoch)]
 
     def first_sharded_epoch(self) -> Epoch | None:
-        """The first epoch whose rules have shards; None if none is planned."""
+        """The first epoch whose rules use shards, or None if no such epoch is scheduled."""
         starts = self.first_epochs.items()
         return min(
             (first for n, first in starts if first is not None and RULES[n].is_sharded),
@@ -119,7 +119,7 @@ class RuleSchedule:
         )
 
     def next_switch_over(self, epoch: Epoch) -> Epoch | None:
-        """The first epoch after `epoch` with another version; None if there is none."""
+        """Return the first epoch after `epoch` in which the version changes, or None."""
         return min(self._starts_after(epoch), default=None)
 
     def difference(self, other: RuleSchedule, since: Epoch) -> RuleDifference | None:

@@ -1,4 +1,4 @@
-"""JSON models of waterfalls and portfolios, for the REST API and for `--json`."""
+"""Defines the JSON models of waterfalls and portfolios, for the REST API and for `--json`."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class WaterfallAnswer(Model):
 
 
 class PortfolioShare(Model):
-    """An address's shares of one cluster."""
+    """The shares that an address holds in one cluster."""
 
     cluster_id: int
     name: str

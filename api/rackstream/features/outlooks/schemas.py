@@ -1,4 +1,4 @@
-"""The JSON of outlooks and payers."""
+"""Defines the JSON models of a cluster's outlook and of its payers."""
 
 from __future__ import annotations
 

@@ -40,5 +40,5 @@ def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:
 
 
 def read_receipt(path: Path) -> ProvenReceipt:
-    """Read a gateway's answer with a receipt from a file. Raises InvalidInput."""
+    """Read a receipt from a file that holds a gateway's response. Raises InvalidInput."""
     return ProvenReceipt.from_json(read_json(path))

@@ -1,1 +1,1 @@
-"""The platform as a whole: deployment, roles, pauses, and errors that all contracts share."""
+"""Handles the platform's deployment, roles and pauses, and the errors that all contracts share."""

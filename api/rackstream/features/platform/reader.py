@@ -54,7 +54,7 @@ async def holders_by_role(platform: Platform, role: int | None = None) -> dict[i
 
 
 async def members_of(platform: Platform, role: int) -> list[Address]:
-    """The current holders of one role, the newest first."""
+    """List the current holders of one role, the newest first."""
     return (await holders_by_role(platform, role)).get(role, [])
 
 
@@ -63,7 +63,7 @@ RoleMembers = Groups[int, Address, None]
 
 
 class RoleReader:
-    """Follows who holds each role, from events. The contract cannot list a role's holders."""
+    """Tracks each role's holders from events, because the contract cannot list them."""
 
     def __init__(self, platform: Platform) -> None:
         self._members: FollowedBook[RoleMembers] | None = None

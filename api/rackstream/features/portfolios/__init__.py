@@ -1,1 +1,2 @@
-"""Portfolios across clusters: concentration, spread purchases, other currencies."""
+"""Measures a portfolio's concentration, spreads purchases over clusters, and converts
+currencies."""

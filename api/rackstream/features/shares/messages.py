@@ -1,4 +1,4 @@
-"""Messages that describe admissions, holding limits, freezes, legal orders and related reverts."""
+"""Describes admissions, holding limits, freezes, legal orders and related reverts to users."""
 
 from __future__ import annotations
 

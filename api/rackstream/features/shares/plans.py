@@ -136,7 +136,7 @@ class LimitChange:
     admitted: Sequence[int] = ()
 
     def applied_to(self, base: HoldingLimits) -> HoldingLimits:
-        """Apply this change to limits. Raises OutOfRange if the contract cannot store a value."""
+        """Apply this change to `base`. Raises OutOfRange if the contract cannot store a value."""
         days = list(base.locked_until_day)
         for investor_class, until in self.locked_until.items():
             day = -(-until // SECONDS_A_DAY)
@@ -371,7 +371,7 @@ async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
 
 
 async def _move_vault_shares(platform: Platform, cluster_id: int, lost: Address) -> list[Step]:
-    """Return the steps that move a lost wallet's parts of loans to its replacement."""
+    """Return the steps that move a lost wallet's vault shares to the replacement wallet."""
     vehicle = await find_vehicle(platform, cluster_id)
     addresses = await vehicle.read("facilities") if vehicle else ()
     return [

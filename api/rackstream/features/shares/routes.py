@@ -25,7 +25,7 @@ routes: Final = Routes(Path(__file__).parent, "clusters")
 
 @routes.page("/cluster/{cluster_id}/holders")
 async def holders_page(request: Request, cluster_id: str, after: str | None = None) -> Response:
-    """A cluster's holders, largest first."""
+    """Show a cluster's holders, largest first."""
     queries = index_for_page(site_of(request))
     site = site_of(request)
     reading = await site.get(ChainReader).latest()

@@ -1,4 +1,4 @@
-"""`rackstream trade`."""
+"""Defines the command `rackstream trade`, which buys and sells shares and manages offers."""
 
 from __future__ import annotations
 

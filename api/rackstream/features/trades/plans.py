@@ -410,7 +410,7 @@ class TradeCheck:
         self._seller, self._buyer = offer.terms.seller_and_buyer(taker)
 
     async def require_possible(self, units: int, now: int) -> None:
-        """Raise TradeRefused unless the trade would succeed after the taker's approval."""
+        """Raise TradeRefused if the trade would fail even with the taker's token approval."""
         if reason := await self._obstacle_to_all(now):
             raise TradeRefused(reason, value=units)
         if reason := await self._obstacle(units):

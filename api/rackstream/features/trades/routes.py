@@ -1,4 +1,4 @@
-"""Wallet routes and REST routes of offers and trades. Their pages are in `web/market_pages.py`."""
+"""Defines the wallet and REST routes of offers and trades. For pages, see `web/market_pages.py`."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ async def get_post_offer(
     smallest: str = "",
     taker: str = "",
 ) -> Response:
-    """The transaction that posts an offer, or the approval that it needs first."""
+    """Return the transaction that posts an offer, or the token approval that must come first."""
     maker, cluster_id = parse_address(address, "address"), parse_clusters(clusters)[0]
     with typed():
         draft = OfferDraft(

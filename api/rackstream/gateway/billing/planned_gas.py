@@ -1,4 +1,4 @@
-"""Estimates a gateway's daily transactions. The gas forecast uses this until real data exists."""
+"""Estimates a gateway's daily transactions, which the gas forecast uses until it has real data."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ the gas."""
 
 
 async def planned_day(collect_seconds: float) -> PlannedDay:
-    """Plan a day of collections at this interval, but at most one an hour."""
+    """Estimate a day's collections, one every `collect_seconds` but at most one an hour."""
     number = max(1, min(_MAX_COLLECTIONS, int(SECONDS_A_DAY / collect_seconds)))
     use = planned(number, collection_gas(USUAL_VOUCHERS), collection_bytes(USUAL_VOUCHERS))
     return PlannedDay(f"{number} collections of ten vouchers", [use])

@@ -1,4 +1,4 @@
-"""The formats in which a model server's answer is sent to the customer."""
+"""Defines the formats in which a model server's answer is sent to the customer."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class AnswerFormat(Protocol):
     covers the encoded bytes. `usage` is the charged token count."""
 
     def whole(self, body: bytes, usage: Usage) -> bytes:
-        """Encode a whole answer."""
+        """Encode an answer that is not streamed."""
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
         """Encode one streamed event. `event` is the parsed form of the JSON in `data`."""
@@ -79,7 +79,7 @@ class CompletionFormat:
 
 
 def shown_error(error: BaseException) -> tuple[int, str, str]:
-    """The status, code and message of an error that ends a stream."""
+    """Return the status, code and message of an error that ends a stream."""
     if isinstance(error, UpstreamAnswered):
         return error.status, error.reason, error.message
     if isinstance(error, RackstreamError):

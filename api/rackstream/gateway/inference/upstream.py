@@ -61,7 +61,8 @@ _LATENCY_SHARE: Final = 8
 
 
 class UpstreamAnswered(RackstreamError):
-    """The upstream rejected the request as invalid; its response is forwarded to the customer."""
+    """The model server rejected the request as invalid. Its response is forwarded to the
+    customer."""
 
     code = "upstream-refused"
 
@@ -107,7 +108,7 @@ class Upstream:
 
     @property
     def host(self) -> str:
-        """The server's host, which may be shown; its URL may contain secrets."""
+        """The server's host name. It is safe to show, unlike the URL, which may contain secrets."""
         return host_of(self.url)
 
     @property
@@ -133,7 +134,7 @@ class Upstream:
             self.failed(now)
 
     def answered(self, milliseconds: int) -> None:
-        """Record a success and its latency to the first byte."""
+        """Record a successful request, and the milliseconds until its first byte arrived."""
         self.failures, self.unavailable_until = 0, 0.0
         previous = self.latency_ms or milliseconds
         self.latency_ms = previous + (milliseconds - previous) // _LATENCY_SHARE
@@ -342,7 +343,7 @@ class Upstreams:
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
 
     async def is_answering(self, upstream: Upstream) -> bool:
-        """Whether a server has just sent output, or lists its models in time."""
+        """Whether a server has just sent output, or answers a request for its models in time."""
         if asyncio.get_running_loop().time() < upstream.active_at + _ANSWER_SECONDS:
             return True
         with suppress(UpstreamUnavailable, TimeoutError):
@@ -355,7 +356,7 @@ class Upstreams:
             self._pools.popitem()[1].close()
 
     def _send(self, upstream: Upstream, path: str, body: bytes | None) -> Awaitable[Response]:
-        """POST the body; GET without one."""
+        """Send a POST request with `body`, or a GET request if there is no body."""
         pool = self._pools.get(upstream.url)
         if pool is None:
             origin = Origin(upstream.url, self._connect_seconds)

@@ -71,7 +71,7 @@ TIMEOUT_SECONDS: Final = 720
 """How long an x402 payment must stay valid: 10 minutes for the answer, and 2 to settle it."""
 
 SETTLE_SECONDS: Final = 20.0
-"""The time to wait for a settlement before reporting it as pending."""
+"""The seconds to wait for a settlement before reporting it as pending."""
 
 # The error texts of the stablecoin (USDC's), and x402's reasons for them.
 _REASONS: Final = {
@@ -277,7 +277,7 @@ class ExactScheme:
             return False
 
     async def _require_settleable(self, signed: ExactPayment) -> None:
-        """Simulate the settlement with the gas that it would get."""
+        """Simulate the settlement with the gas limit that the real transaction would have."""
         authorization, packed = signed.authorization, signed.packed()
         cluster_id = self._cluster_of.get(authorization.to)
         if (

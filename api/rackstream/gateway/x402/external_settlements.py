@@ -30,7 +30,7 @@ from rackstream.types import Digest
 PENDING: Final = "settlement_pending"
 
 MAX_AGE: Final = Span(20_000, 10_000)
-"""The gateway does not search for external settlements that are older than this."""
+"""The age up to which the gateway searches for external settlements, in seconds and in blocks."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)

@@ -1,1 +1,1 @@
-"""Building blocks of commands: options, the connection, confirmation and output."""
+"""Provides what all commands share: options, the chain connection, confirmation and output."""

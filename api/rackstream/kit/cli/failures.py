@@ -1,4 +1,4 @@
-"""Readable messages for errors that a user can do something about."""
+"""Builds readable messages for the errors that a user can act on."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def reported() -> Iterator[Report]:
 
 
 def describe_error(error: BaseException) -> str | None:
-    """The message for the user; None for an unexpected error, which keeps its traceback."""
+    """Return a message for the user, or None for an unexpected error, which keeps its traceback."""
     if isinstance(error, ContractReverted):
         from rackstream.chain.explain import explain
 

@@ -69,7 +69,7 @@ class Run(Observer):
         self.mode = mode
         self.asks = not mode.yes
         self.had_pending = False
-        """Whether the account had a pending transaction at the start, as after an interruption."""
+        """Whether the account had a pending transaction when the command started."""
         self._accepted: set[str] | None = None
         self._is_again = False
         self._first: Callable[[], None] | None = None
@@ -77,7 +77,7 @@ class Run(Observer):
         self._result: dict[str, Any] = {}
         self.document: object = None
         self.parts: Sequence[RenderableType] = ()
-        """The arguments of the last `show`."""
+        """The arguments of the last call of `show`."""
         self.steps: list[dict[str, Any]] = []
         self._terms: list[str] = []
         self.messages: list[str] = []
@@ -86,7 +86,7 @@ class Run(Observer):
 
     @property
     def address(self) -> Address:
-        """The account for which the command plans."""
+        """The address of the account for which the command plans transactions."""
         return self.mode.sender or self.signer.address
 
     @property
@@ -143,7 +143,10 @@ class Run(Observer):
         return await send_plan(self.platform, plan, signer, deployer=deployer, observer=self)
 
     def sign(self, typed_data: Mapping[str, Any], *terms: str) -> Signature:
-        """Show `terms`, ask, and sign an EIP-712 message. `--dry-run` ends the command here."""
+        """Show `terms`, ask for confirmation, and sign an EIP-712 message.
+
+        With `--dry-run`, the command ends here.
+        """
         if self.mode.sender is not None:
             raise click.UsageError("this signs a message, which needs --account instead of --from")
         self._terms += terms
@@ -246,7 +249,7 @@ class Run(Observer):
     # -- output -----------------------------------------------------------------------------------
 
     def say(self, text: str, **fields: object) -> None:
-        """Print a result. With `--json`, the result is `fields`, whose names must be camelCase."""
+        """Print `text`, or with `--json` output `fields`, whose names must be camelCase."""
         self._result |= fields
         self.messages.append(text)
         self._print(text, is_result=not self.mode.is_json)
@@ -299,7 +302,7 @@ class Run(Observer):
 
     @property
     def result(self) -> object:
-        """The JSON document of a verb that only reads."""
+        """The JSON output of a command that sends no transaction."""
         return self._result if self.document is None else self.document
 
     @property
@@ -312,7 +315,7 @@ def printable(text: str) -> str:
 
 
 def ask_to_sign() -> None:
-    """Ask at the terminal. Ends the command unless the answer is yes."""
+    """Ask for confirmation at the terminal. End the command unless the answer is yes."""
     try:
         is_accepted = click.confirm("Sign?", err=True)
     except click.Abort:
@@ -326,7 +329,7 @@ def ask_to_sign() -> None:
 def start(
     connection: Connection, mode: Mode, needs: Needs, action: Callable[[Run], Awaitable[None]]
 ) -> Run:
-    """Connect, verify the deployment record, and run a verb."""
+    """Connect, verify the deployment record, and run the command `action`."""
     if mode.safe_batch is not None and mode.sender is None:
         raise click.UsageError("--safe-batch needs --from, the address of the Safe")
 

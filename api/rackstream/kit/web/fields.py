@@ -31,7 +31,7 @@ def _without_units(text: str, *units: str) -> str:
 
 
 def parse_dollars(text: str, field: str) -> int:
-    """Parse dollars into 10⁻⁶ dollars."""
+    """Parse an amount of dollars, and return it in 10⁻⁶ dollars."""
     return parse_amount(bare_number(text), field)
 
 
@@ -41,7 +41,7 @@ def parse_price(text: str, field: str) -> int:
 
 
 def parse_shares(text: str, field: str) -> int:
-    """Parse shares into 10⁻⁶ shares."""
+    """Parse a number of shares, and return it in 10⁻⁶ shares."""
     return parse_quantity(bare_number(text, "share"), field)
 
 
@@ -54,7 +54,7 @@ def parse_whole(text: str, field: str, *units: str) -> int:
 
 
 def parse_rate(text: str) -> int:
-    """Convert per cent a year to basis points."""
+    """Convert a yearly rate from per cent to basis points."""
     bps, rest = divmod(parse_amount(bare_number(text, "%", "a year"), "The rate"), UNIT // 100)
     if rest:
         raise Malformed("The rate", text, "at most two decimals")

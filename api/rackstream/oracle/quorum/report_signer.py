@@ -58,7 +58,7 @@ class ReportSigner:
         self._abstains_until = forgotten_at + (2 * ROUND_SECONDS if is_needed else EPOCH_SECONDS)
 
     def may_sign(self, epoch: Epoch, round_: int) -> bool:
-        """Whether the reporter may sign in this round; see `abstain`."""
+        """Whether this round is outside the pause in signing that `abstain` starts."""
         is_later = epoch_end(epoch) > self._forgotten_at
         return is_later or round_ > round_at(self._abstains_until, epoch)
 

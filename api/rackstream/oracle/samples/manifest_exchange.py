@@ -31,7 +31,7 @@ _PAUSE_SECONDS: Final = 15.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ManifestExchange:
-    """Downloads missing manifests from the peers. `run` is its loop."""
+    """Downloads missing manifests from the peers. `run` does so in a loop."""
 
     watch: ChainWatch
     manifests: Manifests

@@ -258,7 +258,7 @@ class ShardedEvidence:
     async def _fetch(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, missing: set[Digest], peer: Peer
     ) -> None:
-        """Download and store the batches with the sample roots `missing`. Raises Unavailable."""
+        """Download and store the batches whose roots are in `missing`. Raises Unavailable."""
         while missing:
             wanted = sorted(missing)[:MAX_BATCHES_ASKED]
             bodies = await peer.shard_batches(cluster_id, epoch, shard, wanted)
@@ -307,7 +307,7 @@ def _listed_roots(shards: Mapping[int, ShardSums]) -> dict[int, Digest]:
 
 
 def _differing(own: Mapping[int, ShardSums], roots: Mapping[int, Digest]) -> dict[int, Digest]:
-    """The peer's shard roots that differ from this reporter's."""
+    """Return the peer's shard roots that differ from this reporter's roots."""
     theirs = {shard: roots.get(shard, ZERO_DIGEST) for shard in own}
     return {shard: root for shard, root in theirs.items() if root != own[shard].root}
 

@@ -1,4 +1,4 @@
-"""Checks the chain: nodes, contracts, an account's balance for gas, and the clock."""
+"""Checks a service's chain nodes, the contracts, an account's balance for gas, and the clock."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _ANY_ACCOUNT: Final = Address("0x" + "00" * 20)
 
 
 def connect(settings: FollowerSettings, deployment: Deployment) -> ChainClient:
-    """Create a client that does not wait long for a node."""
+    """Create a chain client with a short timeout."""
     return ChainClient(
         *settings.rpc_urls,
         chain_id=settings.chain_id,
@@ -115,7 +115,7 @@ async def contracts(client: ChainClient, deployment: Deployment) -> AsyncIterato
 
 
 async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[Finding]:
-    """Check that nodes have all events since deployment, and measure the blocks per query."""
+    """Check that nodes have all events since deployment, and how many blocks a query can span."""
     origin = deployment.origin
     if origin is None:
         return

@@ -1,4 +1,4 @@
-"""The standing offers of `rackstream up`: shares, loans against shares, and GPUs."""
+"""Posts the standing offers of `rackstream up`, for shares, loans against shares, and GPUs."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ class Sale:
 
 
 def find_sale(urls: Sequence[str], price: Price, key_file: Path | None) -> Sale:
-    """Ask each server what it serves. Raises the errors of `discover`."""
+    """Ask each server which models it serves. Raises the errors of `discover`."""
     key = key_file.read_text().strip() if key_file else None
     servers = {server.url: server for server in (discover(url, key) for url in urls)}
     return Sale(list(servers.values()), price, key_file.resolve() if key_file else None)

@@ -350,7 +350,7 @@ class CallPage:
 
     @property
     def consents(self) -> str:
-        """List the offices that agreed or objected, with the times."""
+        """List the offices that agreed or objected, with the time of each answer."""
         return ". ".join(
             f"{OFFICES[office].capitalize()} {'agreed' if consent.agreed else 'objected'}"
             f" {filters.moment(consent.given_at, self.now)}"

@@ -73,7 +73,7 @@ class PendingCall:
 
 
 def new_payee_of(data: bytes) -> Address | None:
-    """Decode the new payee from a call of `Offering.changePayee`. None for any other call."""
+    """Decode the new payee from a call of `Offering.changePayee`. Return None for other calls."""
     try:
         arguments = contract_abi("Offering").functions["changePayee"].decode_arguments(data)
     except UndecodableAnswer:
@@ -104,7 +104,7 @@ class PendingCallReader:
         self._events: dict[Address, FollowedEvents] = {}
 
     async def read(self, vehicle: Vehicle, block: int) -> list[PendingCall]:
-        """The pending calls, oldest first. Consents that have lapsed are left out."""
+        """List the pending calls, oldest first. Expired consents are left out."""
         names = ["ConsentChanged", "CallMade"]
         events = self._events.setdefault(
             vehicle.address, FollowedEvents(vehicle, names, self._start)

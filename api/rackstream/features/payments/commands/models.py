@@ -1,4 +1,4 @@
-"""`rackstream model`."""
+"""Defines the command `rackstream model`, which registers models and manages their royalties."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`rackstream payment`."""
+"""Defines the command `rackstream payment`, which manages balances and payments for inference."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ async def request_withdrawal(run: Run, usd6: int) -> None:
 
 @payment.sends("withdraw", signer="the customer")
 async def withdraw(run: Run) -> None:
-    """Withdraw the amount that you requested one to two days ago."""
+    """Complete a withdrawal that you requested between one and two days ago."""
     from rackstream.features.payments import plans
 
     paid = total(run, await run.send(await plans.withdraw(run.platform, run.address)), "Withdrawn")
@@ -106,7 +106,7 @@ async def release_lock(run: Run, payer: Address | None) -> None:
 @click.option("--limit", type=SixDecimals(), required=True, help="Dollars it can spend in total.")
 @click.option("--until", type=UtcTime(), required=True, help="Its expiry, in UTC.")
 async def session(run: Run, key: Address, gateway: Address, limit: int, until: int) -> None:
-    """Let a session key spend your balance at one gateway. KEY is its address."""
+    """Let a session key spend your balance at one gateway. KEY is the key's address."""
     from rackstream.features.payments import plans
 
     await run.send(await plans.authorise(run.platform, run.address, key, gateway, limit, until))

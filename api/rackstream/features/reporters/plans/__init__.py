@@ -1,1 +1,1 @@
-"""Plans for reporters and for disputes."""
+"""Plans the transactions that manage reporters and disputes."""

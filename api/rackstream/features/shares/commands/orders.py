@@ -1,4 +1,4 @@
-"""`rackstream legal-order`."""
+"""Defines the command `rackstream legal-order`, which handles forced transfers and recoveries."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ async def cancel(run: Run, order_id: int) -> None:
 @legal_order.sends("execute", signer="anybody; for a recovery, the new wallet")
 @_order_argument
 async def execute(run: Run, order_id: int) -> None:
-    """Execute a confirmed order after its waiting time."""
+    """Execute a confirmed order once its waiting period has ended."""
     from rackstream.features.shares.contract import OrderKind
     from rackstream.features.shares.reader import read_order
     from rackstream.keys import WELL_KNOWN_ACCOUNTS

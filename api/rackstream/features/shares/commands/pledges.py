@@ -1,4 +1,4 @@
-"""`rackstream pledge`."""
+"""Defines the command `rackstream pledge`, which pledges shares and releases them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pledge = Noun("pledge", "Pledge shares to a contract, and assign their income.")
 @pledge.reads("list", has_account=True)
 @click.option("--owner", type=Wallet(), help="The owner of the shares. Default: your account.")
 async def list_pledges(run: Run, owner: Address | None) -> None:
-    """List pledged shares: to whom, until when, and who gets their income."""
+    """List each pledge, with its taker, its expiry, and who gets the shares' income."""
     from rackstream.features.shares.reader import read_pledges
     from rackstream.features.shares.tables import pledges_table
 
