@@ -10,7 +10,6 @@ from __future__ import annotations
 import gzip
 import http.client
 import json
-import os
 import shutil
 import threading
 from collections.abc import Sequence
@@ -19,6 +18,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+from rackstream.atomic_files import write_atomically
 from rackstream.kit.processes import ProcessFailure, Program, service_environment
 
 HOST = "127.0.0.1"
@@ -175,12 +175,7 @@ class Anvil:
         dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
         content = gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
         self._state.parent.mkdir(parents=True, exist_ok=True)
-        fresh = self._state.with_suffix(".new")
-        with fresh.open("wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(fresh, self._state)
+        write_atomically(self._state, content)
 
     def is_alive(self) -> bool:
         return self._program.is_alive()

@@ -13,12 +13,12 @@ If this version cannot use the saved state, it refuses to start and leaves the s
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.chain.abi import raw_abis
 from rackstream.chain.contract_releases import finished
@@ -168,10 +168,4 @@ def _write(workspace: Workspace, cluster: dict[str, Any] | None) -> None:
 
 
 def _replace(path: Path, content: Mapping[str, Any]) -> None:
-    """Write JSON atomically and durably."""
-    fresh = path.with_suffix(".new")
-    with fresh.open("w", encoding="utf-8") as file:
-        file.write(json.dumps(content, indent=2) + "\n")
-        file.flush()
-        os.fsync(file.fileno())
-    fresh.replace(path)
+    write_atomically(path, json.dumps(content, indent=2).encode() + b"\n")
