@@ -236,7 +236,7 @@ class Observer:
     """Callbacks for the progress of sending a plan. An exception in a callback stops the plan."""
 
     async def planned(self, plan: Plan) -> None:
-        """Called before the steps of a plan are sent, and for a plan without steps."""
+        """Called before a plan is sent. It is also called if the plan is empty."""
 
     def mined(self, step: Step, receipt: Receipt) -> None:
         """Called after each step."""

@@ -336,7 +336,8 @@ def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
 
 
 def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout) -> list[date]:
-    """Parse a column of dates, given as (row, text). Any row may reveal the day-month order."""
+    """Parse a column of dates, given as (row, text). One unambiguous date, such as 30/11/2023,
+    decides the order of day and month for the whole column."""
     times = TimeColumn("date", separator=separator, layout=layout)
 
     def parse(row: int, text: str) -> date:

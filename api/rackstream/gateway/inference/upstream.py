@@ -126,7 +126,8 @@ class Upstream:
         self.unavailable_until = now + pause
 
     def refused(self, status: int, now: float) -> None:
-        """Record an error response. If it says "busy", avoid the server for a short, fixed time."""
+        """Avoid the server after an error response: briefly if it is busy, and for a growing time
+        after other errors. A 404 is ignored."""
         if status in _BUSY:
             self.unavailable_until = max(self.unavailable_until, now + _MIN_RETRY_SECONDS)
         elif status != _NO_MODEL and now >= self.unavailable_until:
