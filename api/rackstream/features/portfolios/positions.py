@@ -175,7 +175,7 @@ def value_shares(
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
-    """Value the money subscribed for GPUs not yet delivered, which a share's book value omits."""
+    """Return a subscriber's money that still waits for GPUs. A share's book value omits it."""
     offering = row.offering.reading
     if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
         return row.paid_usd6

@@ -41,7 +41,8 @@ class Order:
     offer_id: str = ""
 
     def rest(self, takes: Sequence[Take]) -> int:
-        """Return the amount that `takes` leave unfilled. A remainder under a cent counts as 0."""
+        """Return the part of the order that these trades do not fill. In a partly filled order for
+        dollars, a remainder under a cent counts as 0."""
         if not self.is_in_dollars:
             return self.amount - units_of(takes)
         rest = self.amount - cost_of(takes)

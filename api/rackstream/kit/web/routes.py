@@ -17,7 +17,7 @@ from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
-"""The most rows that a web page shows of a list that anybody can add to. The API has no limit."""
+"""The maximum rows of a list on a web page, since anybody can add rows. The API has no limit."""
 
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
