@@ -60,12 +60,12 @@ DEFAULT_TIMEOUT_S: Final = 300.0
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """What a client can still spend and has spent, in 10⁻⁶ dollars, as the gateway reports it.
+    """A client's balance and spending in 10⁻⁶ dollars, as the gateway reports them.
 
     Attributes:
         available_usd6: The amount that the key can still spend. Both the payer's balance and the
             key's on-chain limit cap it.
-        spent_usd6: What all users of the key have spent since this client's first request.
+        spent_usd6: The amount spent by all users of the key since this client's first request.
         payer_usd6: The payer's balance; None from gateways before release 0.4.0.
         key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
         refusal: The reason why the key cannot pay; None if it can pay.

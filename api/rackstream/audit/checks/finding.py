@@ -83,7 +83,7 @@ class Finding:
     """The result of one audit check: the compared values, or the reason why it could not run.
 
     Attributes:
-        subject: What was checked; identifies the finding within its section.
+        subject: The checked item. It identifies the finding within its section.
         lines: The compared values.
         reason: Why the check could not run; empty if it ran.
         remedy: How to get the data that the check lacked.

@@ -13,13 +13,13 @@ class MonthResult:
 
     Attributes:
         income: Paid by customers on the payday.
-        operator, reserve, holders: What each got on the payday. Reports can release money that was
+        operator, reserve, holders: Their amounts on the payday. Reports can release money that was
             held in escrow for the operator. That money is subtracted from `operator`.
         lenders: The amount that each loan got on the payday.
         debts: What each loan is owed.
         coverage_bps: (rent earned − operating cost) ÷ (interest + scheduled principal), in
             1/10,000; None if no payment is due.
-        operator_short, lenders_short: What is due to each but unpaid. The early repayments of a
+        operator_short, lenders_short: The amounts due but unpaid. The early repayments of a
             cash sweep do not count as due.
         is_swept: Whether a loan got money while its cash sweep was on.
         is_default: Whether a loan was in default, on the payday or the day before.

@@ -103,7 +103,7 @@ class SessionAuthorization:
     """A payer authorises `key` to spend up to `limit_usd6` at `gateway`.
 
     Attributes:
-        limit_usd6: The key's total limit. What was already collected counts towards it.
+        limit_usd6: The key's total limit, including the amounts already collected.
         expires_at: The Unix time at which the key expires. Nothing can be collected from then on.
         nonce: The payer's current nonce on chain.
         deadline: The last Unix second at which the authorisation can be submitted.

@@ -47,7 +47,7 @@ class Position:
         returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
         book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
             the hardware's value covers is counted.
-        bid_usd6: What the holding would sell for now. Shares are valued at the open bids, or at
+        bid_usd6: The holding's sale value now. Shares are valued at the open bids, or at
             zero if there is no bid. In a default, the leading bid for the hardware is used.
         is_cost_known: False if part of the holding was transferred in or out, at an unknown price.
         units: The shares held, including pledged shares and those in a loan wallet.

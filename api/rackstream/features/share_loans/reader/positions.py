@@ -76,7 +76,7 @@ class LoanPosition:
     Attributes:
         holder: The borrower's current wallet; None while that wallet is frozen or blocked.
         shares: The shares in the loan wallet; `frozen_shares` of them cannot move.
-        uncollected_usd6: What `collect` would take: the loan wallet's claimable income, its part of
+        uncollected_usd6: The money to collect: the loan wallet's claimable income, its part of
             any sale proceeds, and its dollar balance.
         earned_usd6: All income of the loan wallet, collected or not.
         price_usd6: The present price of each of the `shares_for_sale`; 0 if there are none.
