@@ -116,7 +116,11 @@ async def test_collect__counter_reset__is_passed_on_unchanged():
 async def test_collect__draining_error_in_the_interval__has_precedence():
     def xid(number: int) -> Readings:
         return Readings(
-            (Reading("GPU-a", 0, int(number < 6), None, {1: 13, 3: 79, 4: 31}.get(number, 0)),)
+            (
+                Reading(
+                    "GPU-a", 0, 100 if number < 6 else 1, None, {1: 13, 3: 79, 4: 31}.get(number, 0)
+                ),
+            )
         )
 
     collected = await run(LiveSource(ScriptedMeter(xid), INTERVAL), 0, 130_000)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Protocol
 
 from rackstream.agent.errors import ClockSetBack
+from rackstream.agent.sources.energy import EnergyCounter, EnergyCounters
 from rackstream.agent.sources.sickness import SicknessWatch, Vitals, health_file
 from rackstream.agent.sources.source import Collected
 from rackstream.domain.signing.codec import gpu_id_of, to_hex
@@ -67,64 +68,32 @@ class Meter(Protocol):
 class _GpuState:
     """Accumulates one GPU's readings until the next sample."""
 
-    __slots__ = (
-        "_counter_mj",
-        "_integrated_half_uj",
-        "_is_integrated",
-        "_power",
-        "_sickness",
-        "busy_sum",
-        "readings",
-        "xid",
-    )
+    __slots__ = ("_energy", "_sickness", "busy_sum", "readings", "xid")
 
-    def __init__(self, sickness: SicknessWatch) -> None:
+    def __init__(self, sickness: SicknessWatch, energy: EnergyCounter) -> None:
         self.busy_sum = 0
         self.readings = 0
         self.xid = 0
         self._sickness = sickness
-        # The first sample fixes the energy source: counter and integral start at different values.
-        self._is_integrated: bool | None = None
-        self._counter_mj: int | None = None
-        self._integrated_half_uj = 0
-        self._power: tuple[int, int] | None = None
+        self._energy = energy
 
     def add(self, reading: Reading, now_ms: int, longest_gap_ms: int) -> None:
         self.busy_sum += reading.busy_bps
         self.readings += 1
-        xid = self._sickness.xid(reading.xid, reading.vitals, reading.energy_mj, now_ms)
+        plausible_mj = self._energy.add_counter(reading.energy_mj, now_ms)
+        self._energy.add_power(reading.power_mw, now_ms, longest_gap_ms)
+        xid = self._sickness.xid(reading.xid, reading.vitals, plausible_mj, now_ms)
         self.xid = graver_xid(self.xid, xid)
-        self._integrate(reading.power_mw, now_ms, longest_gap_ms)
-        if reading.energy_mj is not None:
-            self._counter_mj = reading.energy_mj
-
-    def _integrate(self, power_mw: int | None, now_ms: int, longest_gap_ms: int) -> None:
-        if power_mw is None:
-            self._power = None
-            return
-        if self._power is not None:
-            before_ms, before_mw = self._power
-            # Trapezoidal rule; mW × ms = µJ. Energy used during longer gaps is not counted.
-            if now_ms - before_ms <= longest_gap_ms:
-                self._integrated_half_uj += (before_mw + power_mw) * (now_ms - before_ms)
-        self._power = (now_ms, power_mw)
 
     def take_sample(self, uuid: str, now_ms: int, *, is_billable: bool) -> Sample:
         """Average the readings since the last sample into a new sample, and clear them."""
-        if self._is_integrated is None:
-            # Some devices have a counter that is always 0.
-            has_power = self._power is not None
-            self._is_integrated = self._counter_mj is None or (has_power and not self._counter_mj)
-        energy_mj = (
-            self._integrated_half_uj // 2_000 if self._is_integrated else self._counter_mj or 0
-        )
         busy = min(self.busy_sum // self.readings, BPS)
         sample = Sample(
             gpu_id_of(uuid),
             now_ms,
             busy,
             busy if is_billable else 0,
-            energy_mj & UINT64_MAX,
+            self._energy.sample_mj() & UINT64_MAX,
             self.xid,
         )
         self.forget_readings()
@@ -154,7 +123,7 @@ class LiveSource:
             after_ms: Sample only after this time. The agent has declared earlier times complete.
             is_billable: Whether busy time counts as billable.
             only: UUIDs of the GPUs to sample, which must be registered to this agent; default: all.
-            health_folder: The folder in which each GPU's faults are saved across restarts.
+            health_folder: The folder that keeps the GPUs' faults and energy across restarts.
         """
         self._meter = meter
         self._interval_ms = interval_ms
@@ -162,6 +131,7 @@ class LiveSource:
         self._is_billable = is_billable
         self._only = only
         self._health_folder = health_folder
+        self._energy = EnergyCounters(health_folder and health_folder / "energy" / "counters.json")
         self._through_ms = -1 if after_ms is None else after_ms
         self._interval = None if after_ms is None else after_ms // interval_ms
         self._read_at_ms: int | None = None
@@ -201,6 +171,7 @@ class LiveSource:
         ]
         for uuid in self._late & self._gpus.keys():
             self._gpus[uuid].forget_readings()
+        self._energy.save()
         return Collected(samples, now_ms, missing)
 
     def names(self) -> list[str]:
@@ -225,7 +196,8 @@ class LiveSource:
             seen.add(reading.uuid)
             if reading.uuid not in self._gpus:
                 file = health_file(self._health_folder, reading.uuid)
-                self._gpus[reading.uuid] = _GpuState(SicknessWatch(file))
+                energy = self._energy.of(reading.uuid)
+                self._gpus[reading.uuid] = _GpuState(SicknessWatch(file), energy)
             self._gpus[reading.uuid].add(reading, now_ms, 3 * self._poll_ms)
         if not seen:
             raise SourceUnavailable(

@@ -17,6 +17,7 @@ from urllib.parse import quote
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
+from rackstream.agent.sources.energy import has_restarted
 from rackstream.atomic_files import write_atomically
 from rackstream.domain.telemetry import xids
 from rackstream.errors import ConfigurationError
@@ -159,12 +160,12 @@ class SicknessWatch:
         return reduce(xids.graver_xid, (_code_of(shown_xid, vitals), memory.held_xid, *present))
 
     def _with_error(self, xid: int, vitals: Vitals, energy_mj: int | None) -> _Memory:
-        """Add an error to the fault history. If the energy counter fell, the GPU was reset: clear
-        the history instead."""
+        """Add an error to the fault history. If the energy counter restarted, the GPU was reset:
+        clear the history instead."""
         memory = replace(self._memory, shown_xid=xid)
         if energy_mj is not None:
             before_mj, self._energy_mj = self._energy_mj, energy_mj
-            if energy_mj < before_mj:
+            if has_restarted(before_mj, energy_mj):
                 return replace(memory, held_xid=0, is_contained=False)
         if xid == self._memory.shown_xid:
             return memory

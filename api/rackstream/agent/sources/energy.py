@@ -1,0 +1,154 @@
+"""Turns a GPU's readings into an energy counter that reporters can bill.
+
+Reporters take any fall of a counter for a reset, and bill its whole new value. So the counter in a
+sample falls only after a real reset, and never rises faster than a GPU can draw power. Energy that
+is in doubt is not counted. The counter of a healthy GPU is passed on unchanged.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import structlog
+from pydantic import TypeAdapter, ValidationError
+
+from rackstream.atomic_files import write_atomically
+
+_log = structlog.get_logger(__name__)
+
+MAX_WATTS: Final = 4_000
+"""More power than any single GPU draws."""
+
+_STALE_MS: Final = 30_000
+"""An exporter's value can be this old when it is read."""
+
+
+def has_restarted(before_mj: int, now_mj: int) -> bool:
+    """Whether a counter fell as after a reset. A fall of up to a tenth is a wrong reading."""
+    return 10 * now_mj < 9 * before_mj
+
+
+class _Mark(NamedTuple):
+    """A value of the GPU's own counter, and the time at which it was first read."""
+
+    energy_mj: int
+    at_ms: int
+
+    def max_rise_mj(self, now_ms: int) -> int:
+        return MAX_WATTS * (max(now_ms - self.at_ms, 0) + _STALE_MS)
+
+    def leads_to(self, later: _Mark) -> bool:
+        return 0 < later.energy_mj - self.energy_mj <= self.max_rise_mj(later.at_ms)
+
+
+_STORED: Final = TypeAdapter(dict[str, tuple[int | None, _Mark | None]])
+"""The format of the file: each GPU's corrected counter and last plausible reading."""
+
+
+class EnergyCounter:
+    """One GPU's corrected counter. It integrates the power of a GPU that has no counter.
+
+    Attributes:
+        total_mj: The corrected counter. If it is None, it starts at the GPU's own value.
+        mark: The last plausible reading of the GPU's own counter.
+    """
+
+    def __init__(self, uuid: str, total_mj: int | None, mark: _Mark | None = None) -> None:
+        self.total_mj = total_mj
+        self.mark = mark
+        self._uuid = uuid
+        self._stray: _Mark | None = None
+        self._has_counter = False
+        self._power: tuple[int, int] | None = None
+        self._integrated_half_uj = 0
+
+    def add_counter(self, energy_mj: int | None, now_ms: int) -> int | None:
+        """Record a reading of the GPU's own counter. Return it if it is plausible."""
+        # Some devices show 0 instead of no value.
+        if not energy_mj:
+            return None
+        self._has_counter = True
+        reading = _Mark(energy_mj, now_ms)
+        if self.total_mj is None:
+            self.total_mj = energy_mj
+        elif self.mark is not None:
+            total_mj = self._total_after(self.total_mj, self.mark, reading)
+            if total_mj is None:
+                return None
+            self.total_mj = total_mj
+        self.mark = reading
+        self._stray = None
+        return energy_mj
+
+    def _total_after(self, total_mj: int, mark: _Mark, reading: _Mark) -> int | None:
+        """Return the corrected counter after a reading; None if the reading is to be ignored."""
+        # After a leap, the counter may return, or go on from its new value.
+        for start in filter(None, (mark, self._stray)):
+            if start.leads_to(reading):
+                return total_mj + reading.energy_mj - start.energy_mj
+        max_mj = mark.max_rise_mj(reading.at_ms)
+        if reading.energy_mj <= max_mj and has_restarted(mark.energy_mj, reading.energy_mj):
+            return reading.energy_mj
+        leap_mj = reading.energy_mj - mark.energy_mj
+        if abs(leap_mj) > max_mj:
+            if self._stray is None:
+                _log.warning("implausible energy is not counted", gpu=self._uuid, leap_mj=leap_mj)
+            self._stray = reading
+        return None
+
+    def add_power(self, power_mw: int | None, now_ms: int, longest_gap_ms: int) -> None:
+        if self._has_counter or power_mw is None or power_mw > 1_000 * MAX_WATTS:
+            self._power = None
+            return
+        if self._power is not None:
+            before_ms, before_mw = self._power
+            # Trapezoidal rule; mW × ms = µJ. Energy used during longer gaps is not counted.
+            if 0 < now_ms - before_ms <= longest_gap_ms:
+                self._integrated_half_uj += (before_mw + power_mw) * (now_ms - before_ms)
+        self._power = (now_ms, power_mw)
+
+    def sample_mj(self) -> int:
+        """Return the counter for a sample. Later samples continue from this value."""
+        self.total_mj = self.total_mj or 0
+        if self._integrated_half_uj and not self._has_counter:
+            whole_mj, self._integrated_half_uj = divmod(self._integrated_half_uj, 2_000)
+            self.total_mj += whole_mj
+            # If the GPU's counter returns, its rise includes this energy.
+            self.mark = None
+        return self.total_mj
+
+
+class EnergyCounters:
+    """The counters of an agent's GPUs. They are saved in `file`, so they survive a restart."""
+
+    def __init__(self, file: Path | None) -> None:
+        self._file = file
+        self._start_mj: int | None = None
+        self._counters: dict[str, EnergyCounter] = {}
+        if file is not None and file.exists():
+            self._load(file)
+
+    def of(self, uuid: str) -> EnergyCounter:
+        return self._counters.setdefault(uuid, EnergyCounter(uuid, self._start_mj))
+
+    def save(self) -> None:
+        """Write the file. A failure is only logged, because a missing sample is downtime."""
+        if self._file is None:
+            return
+        states = {uuid: (gpu.total_mj, gpu.mark) for uuid, gpu in self._counters.items()}
+        try:
+            self._file.parent.mkdir(parents=True, exist_ok=True)
+            write_atomically(self._file, _STORED.dump_json(states))
+        except OSError as error:
+            _log.warning("energy counters are not saved", error=str(error))
+
+    def _load(self, file: Path) -> None:
+        try:
+            states = _STORED.validate_json(file.read_bytes())
+        except (OSError, ValidationError):
+            # Whatever the last sample had, reporters bill nothing for a fall to 0.
+            self._start_mj = 0
+            _log.warning("energy counters are unreadable, and restart at 0", file=str(file))
+            return
+        self._counters = {uuid: EnergyCounter(uuid, *state) for uuid, state in states.items()}
