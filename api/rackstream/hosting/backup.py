@@ -6,7 +6,8 @@ member is encrypted in chunks with AES-GCM, using the password in `keys/backup.p
 prove that no chunk is missing or out of order.
 
 A restore replaces the databases. It adds missing files and keys, but never overwrites existing
-ones, because those are newer than the backup. docs/live.md describes how the services catch up.
+ones, because those are newer than the backup. A damaged configuration is set aside. docs/live.md
+describes how the services catch up.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ import secrets
 import sqlite3
 import tarfile
 import time
-import tomllib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from hashlib import sha256
@@ -32,6 +32,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from rackstream.chain import deployments, event_cache
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import directory
 from rackstream.config_files import read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
@@ -39,6 +40,7 @@ from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs, status
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gas import REFILLS_FILE
+from rackstream.hosting.identity import require_same_machine
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
@@ -55,6 +57,7 @@ from rackstream.kit.cli import accounts
 from rackstream.kit.cli.connection import open_platform
 
 PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
+DEFAULT_NAMES: Final = "????-??-??T??????Z.tar"
 
 _FORMAT: Final = b"rackstream backup 1"
 _EVENTS: Final = "events"
@@ -72,7 +75,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     files = [
         *(config.path, config.path.with_name(environment.FILE), config.manifest, config.fleet),
         *(config.data / REFILLS_FILE, config.keys / API_KEY_FILE),
-        config.data / "admissions.token",
+        programs.token_file(config),
         *(sale.api_key_file for sale in config.sales if sale.api_key_file),
         deployments.path_of(config.records, config.chain_id),
     ]
@@ -84,7 +87,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     content: dict[str, Any] = {
         "at": int(time.time()),
         "config": config.path.name,
-        "files": {name: file.read_text(encoding="utf-8") for name, file in names.items()},
+        "files": {name: read_text(file, file.stat().st_size) for name, file in names.items()},
         "keys": {
             str(file.relative_to(config.keys).with_suffix("")): accounts.unlock(
                 file.stem, file
@@ -93,6 +96,8 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             if accounts.password_file_of(file).exists()
         },
     }
+    if (urls := _urls_file(config)).exists():
+        content["urls"] = read_text(urls)
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     config.data.mkdir(mode=0o700, exist_ok=True)
     with (
@@ -136,21 +141,31 @@ async def restore(
     with TemporaryDirectory(dir=folder) as name:
         work = Path(name)
         content = _unpack(source, password, work)
-        _require_same_machine(content, folder, source)
+        saved = work / "files"
+        _add_missing(saved, content["files"])
+        keys = {Signer(bytes.fromhex(secret)).address for secret in content["keys"].values()}
+        damaged = require_same_machine(source, saved / content["config"], keys, folder)
+        for file in damaged:
+            say(f"warning: {file} is damaged, so it was not compared with the backup.")
         say(f"The backup is of {utc(content['at'])}. Later receipts and samples are lost.")
         say("No other machine may still run with these keys.")
         ask()
-        for file, text in {**content["files"], PASSWORD_FILE: read_text(password)}.items():
-            if not (path := folder / file).exists():
-                path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-                write_private(path, text)
+        for file in damaged:
+            if os.path.relpath(file, folder) in content["files"]:  # noqa: ASYNC240
+                aside = file.rename(f"{file}.damaged-{int(time.time())}")
+                say(f"{file.name} is restored. The damaged file is now {aside.name}.")
+        _add_missing(folder, {**content["files"], PASSWORD_FILE: read_text(password)})
         config = read(folder / content["config"])
+        if "urls" in content:
+            urls = _urls_file(config)
+            _add_missing(urls.parent, {urls.name: content["urls"]})
         if not _events_file(config).exists():
             _copy_events(work / _EVENTS, _events_file(config))
         platform = await open_platform(config.connection, "code", say)
         try:
             await platform.client.catch_up()
             await _restore_keys(config, platform, content["keys"], say)
+            _drop_replaced_token(config, content)
             with paused(config):
                 bound = await _loss_bound(config, platform)
                 _restore_databases(config, {name: work / name for name in content["dumps"]})
@@ -165,7 +180,7 @@ async def restore(
 
 def prune(folder: Path, keep: int, say: Callable[[str], None]) -> None:
     """Delete all but the newest `keep` backups that have the default name."""
-    for old in sorted(folder.glob("????-??-??T??????Z.tar"))[:-keep]:
+    for old in sorted(folder.glob(DEFAULT_NAMES))[:-keep]:
         old.unlink()
         say(f"Deleted {old}.")
 
@@ -183,47 +198,16 @@ def _copy_events(source: Path, target: Path) -> bool:
     return False
 
 
-def _require_same_machine(content: dict[str, Any], folder: Path, source: Path) -> None:
-    """Raise ConfigurationError if the backup and the folder differ in chain, platform or
-    cluster."""
-    stored = _identity(content["config"], content["files"].get)
-
-    def text_of(name: str) -> str | None:
-        return read_text(folder / name) if (folder / name).is_file() else None
-
-    for name in dict.fromkeys([content["config"], "rackstream.toml"]):
-        for part, here in _identity(name, text_of).items():
-            if stored.get(part, here) != here:
-                raise ConfigurationError(
-                    f"{source} belongs to {part} {stored[part]}, and this folder to {part} {here}."
-                    " Restore it in an empty folder",
-                    value=stored[part],
-                    limit=here,
-                )
-    # Founders and reporters have no cluster, so only their keys tell them apart.
-    own = set(map(accounts.address_in, folder.glob("keys/**/*.json")))
-    saved = {Signer(bytes.fromhex(secret)).address for secret in content["keys"].values()}
-    if stored.get("cluster") == "none" and own and not own & saved:
-        raise ConfigurationError(
-            f"{source} belongs to another party. Restore it in an empty folder"
-        )
+def _urls_file(config: Config) -> Path:
+    record = deployments.load(config.records, config.chain_id)
+    return directory.path_of(config.chain_id, record.address_of("MetricsOracle"))
 
 
-def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[str, object]:
-    """Read the chain, platform and cluster from a machine's files, skipping unreadable ones."""
-    found: dict[str, object] = {}
-    unreadable = suppress(ValueError, KeyError, TypeError)
-    with unreadable:
-        document = tomllib.loads(text_of(config_name) or "")
-        found["chain"] = document["chainId"]
-        with unreadable:
-            record = json.loads(text_of(f"deployments/{found['chain']}.json") or "")
-            found["platform"] = record["contracts"]["Authority"]["address"]
-        if "cluster" not in document:
-            return found | {"cluster": "none"}
-        manifest = os.path.normpath(document["cluster"]["gpuManifest"])
-        found["cluster"] = json.loads(text_of(manifest) or "")["clusterId"]
-    return found
+def _add_missing(folder: Path, texts: dict[str, str]) -> None:
+    for name, text in texts.items():
+        if not (path := folder / name).exists():
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            write_private(path, text)
 
 
 def _cipher(password: Path) -> AESGCM:
@@ -286,6 +270,18 @@ async def _restore_keys(
         ensure_key(keystore.parent, keystore.stem, bytes.fromhex(secret))
     if not keystore_of(config.keys, "session").exists():
         (config.keys / API_KEY_FILE).unlink(missing_ok=True)
+
+
+def _drop_replaced_token(config: Config, content: dict[str, Any]) -> None:
+    """Delete the backup's admission token, if its key was replaced since."""
+    token = programs.token_file(config)
+    if "admissions" not in content["keys"] or not token.exists():
+        return
+    saved_key = Signer(bytes.fromhex(content["keys"]["admissions"])).address
+    keystore = keystore_of(config.keys, "admissions")
+    is_current = keystore.exists() and accounts.address_in(keystore) == saved_key
+    if not is_current and read_text(token) in content["files"].values():
+        token.unlink()
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:

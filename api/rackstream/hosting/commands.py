@@ -243,7 +243,7 @@ def status(path: Path, is_json: bool) -> None:
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
-@click.argument("target", type=click.Path(path_type=Path), required=False)
+@click.argument("target", type=click.Path(), required=False)
 @click.option(
     "--keep",
     type=click.IntRange(1),
@@ -251,23 +251,32 @@ def status(path: Path, is_json: bool) -> None:
     help="Then delete all but the newest COUNT backups in that folder. Default: delete none.",
 )
 @_file_option
-def backup(target: Path | None, keep: int | None, path: Path) -> None:
+def backup(target: str | None, keep: int | None, path: Path) -> None:
     """Back up keys, files and databases to TARGET. `serve` can keep running.
 
-    TARGET is a file or a folder, preferably on another disk. It defaults to the folder backups/
-    beside rackstream.toml. In a folder, each backup gets a timestamp as its name. Backups are
-    encrypted with the password in keys/backup.password. The first backup creates that file.
+    TARGET is a file or a folder, preferably on another disk. End a new folder's name with a slash.
+    The default is backups/ beside rackstream.toml. In a folder, each backup gets a timestamp as its
+    name. Backups are encrypted with the password in keys/backup.password. The first backup creates
+    that file.
     """
     from rackstream.hosting import backup, config
 
     file = config.read(path)
-    name = time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
-    if target is None or target.is_dir():
-        target = (target or file.path.with_name("backups")) / name
+    target = target or f"{file.path.with_name('backups')}/"
+    archive = Path(target)
+    names_folder = target.endswith(("/", "/."))
+    if archive.is_dir() or (names_folder and not archive.exists()):
+        archive /= time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
+    if (names_folder or keep) and not archive.match(backup.DEFAULT_NAMES):
+        click.echo(
+            f"warning: {archive} is one file, which each backup overwrites. To keep several"
+            " backups, name another folder, with a slash at its end",
+            err=True,
+        )
     with _file_errors():
-        backup.create(file, target, click.echo)
+        backup.create(file, archive, click.echo)
         if keep is not None:
-            backup.prune(target.parent, keep, click.echo)
+            backup.prune(archive.parent, keep, click.echo)
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)

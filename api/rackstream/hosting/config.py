@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from pydantic import AliasChoices
+from pydantic import AliasChoices, TypeAdapter, ValidationError
 from pydantic.alias_generators import to_camel
 
 from rackstream.chain import deployments
@@ -178,7 +178,8 @@ def read(path: Path) -> Config:
     check = problems.check
     check_keys(document, {*_TOP_KEYS, *SERVICES}, path.name, problems.add)
     rpc_url, chain_id = check(_node, document), check(_chain_id, document)
-    platform, account = check(text_in, document, "platform"), check(text_in, document, "account")
+    platform = check(_platform, document, folder)
+    account = check(text_in, document, "account")
     reporters = check(_reporters, document)
     cluster, gpus, manifest = _cluster(document, folder, problems)
     public_urls = (chain_id and check(_public_urls, document, chain_id)) or {}
@@ -225,12 +226,30 @@ def _settings(document: Mapping[str, Any], service: str, problems: Problems) -> 
     known = {to_camel(name): name for name in names}
     check_keys(table, {*known, *["publicUrl"] * (service in _PUBLIC)}, f"[{service}]", problems.add)
     if "port" in table and not (type(table["port"]) is int and 1 <= table["port"] <= 65_535):
-        problems.add(Malformed(f"port in [{service}]", table["port"], "1 to 65535"))
+        problems.add(Malformed(f"port in [{service}]", table["port"], "1 to 65535, without quotes"))
+    for key in sorted((table.keys() & known.keys()) - {"port"}):
+        if SERVICES[service].settings.model_fields[known[key]].annotation is int:
+            table[key] = problems.check(_whole_number, table[key], f"{key} in [{service}]")
     return {
         known[key]: ",".join(map(str, value)) if isinstance(value, list) else str(value)
         for key, value in table.items()
         if key in known
     }
+
+
+def _whole_number(value: object, name: str) -> int:
+    try:
+        return TypeAdapter(int).validate_python(str(value))
+    except ValidationError:
+        raise Malformed(name, value, "a whole number, without unit or commas") from None
+
+
+def _platform(document: Mapping[str, Any], folder: Path) -> str:
+    text = text_in(document, "platform")
+    is_misspelled = text != OWN_PLATFORM and text.strip().lower() == OWN_PLATFORM
+    if is_misspelled and not (folder / text).is_dir():
+        raise Malformed("platform", text, f'"{OWN_PLATFORM}" in lower case, a URL or a folder')
+    return text
 
 
 def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]:

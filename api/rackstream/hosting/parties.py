@@ -44,6 +44,11 @@ async def equip_admissions(run: Run, config: Config) -> list[str]:
     platform, key = run.platform, address_in(keystore_of(config.keys, "admissions"))
     authority, role = platform.authority, roles.KYC_PROVIDER_ROLE
     if not await authority.has_role(role, key):
+        if await _had_role(platform, role, key):
+            return [
+                f"{key} is no longer a KYC provider, and `apply` undoes no revocation. For a new"
+                " key, run `rackstream key replace admissions`."
+            ]
         if not await authority.has_role(roles.ADMIN_ROLE, run.address):
             return [f"The admin runs `rackstream platform deploy --kyc-provider {key}`."]
         text = f"Make {key} a KYC provider."
@@ -55,6 +60,15 @@ async def equip_admissions(run: Run, config: Config) -> list[str]:
                 return [f"The deployer runs `rackstream dev minter {key}`."]
             await run.send(await make_minter(platform, run.address, key, _FAUCET_USD6))
     return []
+
+
+async def _had_role(platform: Platform, role: int, account: str) -> bool:
+    changes = platform.authority.newest_first(
+        ["RoleGranted", "RoleRevoked"],
+        from_block=platform.block_of("Authority"),
+        first_indexed=role,
+    )
+    return account in {event.fields["account"] async for event in changes}
 
 
 async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:

@@ -39,6 +39,11 @@ def postgres_of(config: Config) -> Postgres:
     return Postgres(config.data / "postgres")
 
 
+def token_file(config: Config) -> Path:
+    """Return the file with the admission service's token."""
+    return config.path.parent / setting_of(config, "admissions", "token_file")
+
+
 def adopt_settings(path: Path, module: str) -> None:
     """Export a service's settings from the file to `os.environ`, for `rackstream MODULE check`."""
     config = read(path)
@@ -125,7 +130,7 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
 def setting_of(config: Config, name: str, setting: str) -> str:
     """Return a service's effective setting: from the environment, the file or the default."""
     default = SERVICES[name].settings.model_fields[setting].default
-    stated = config.services[name].get(setting, "" if default is None else str(default))
+    stated = config.services.get(name, {}).get(setting, "" if default is None else str(default))
     return os.environ.get(variable_of(name, setting), stated)
 
 

@@ -58,7 +58,8 @@ _TERMS: Final = {
     " customers are not affected.",
     "keeper": _UNAFFECTED,
     "admissions": "Investors stay admitted. Nobody new is admitted until the admin has made the new"
-    " key a KYC provider. If the key was stolen, have compliance review its admissions.",
+    " key a KYC provider. If the key was stolen, have compliance review its admissions. The"
+    " service's token stops working too: the next start writes a new one for your KYC provider.",
     "gas": f"{_UNAFFECTED} This week's refills still count against the cap.",
     "reporter": f"{_UNAFFECTED} The old key signs reports for another day. Whoever has it can"
     " forfeit your bond, also later.",
@@ -153,6 +154,8 @@ async def _renew(run: Run, config: Config, name: str) -> None:
             await _sweep(run, str(old), run.address)
     if name == "session":
         (keys / API_KEY_FILE).unlink(missing_ok=True)
+    if name == "admissions":
+        programs.token_file(config).unlink(missing_ok=True)
     waits = name in ("reporter", "agent") and keystore_of(keys, name).exists()
     retire(keys, name + NEXT if waits else name)
     new = ensure_key(keys, name + NEXT if waits else name)

@@ -11,7 +11,7 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from rackstream.hosting import config, gas, programs, serve, status
+from rackstream.hosting import backup, config, gas, programs, serve, status
 from rackstream.hosting.keystores import ensure_key
 from tests.support.hosting import edit, run
 from tests.support.record import Record
@@ -94,6 +94,7 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     ],
 )
 def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern, other, words):
+    file.path.write_text(file.path.read_text(), encoding="utf-8-sig")
     assert run("backup old.tar").exit_code == 0
     path = file.path.parent / name
     path.write_text(re.sub(pattern, other, path.read_text()))
@@ -104,6 +105,56 @@ def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern
     assert (done.exit_code, words in done.output) == (1, True), done.output
     assert not (file.keys / "keeper.json").exists()
     assert not list(file.data.glob("postgres-before-*"))
+
+
+def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_another_partys(file):
+    text = file.path.read_text()
+    file.path.write_text(text, encoding="utf-16")
+    assert run("backup old.tar").exit_code == 0
+    file.path.write_text("chainId = [")
+    own = file.keys.rename(file.keys.with_name("own"))
+    ensure_key(file.keys, "owner")
+    assert "another party" in run("restore old.tar --password-file own/backup.password").output
+    shutil.rmtree(file.keys)
+    own.rename(file.keys)
+
+    done = run("restore old.tar --yes")
+
+    assert (done.exit_code, "was not compared" in done.output) == (0, True), done.output
+    assert file.path.read_text() == text
+    assert [old.read_text() for old in file.path.parent.glob("*.damaged-*")] == ["chainId = ["]
+
+
+def test_replace__admissions__ends_its_token_and_no_command_undoes_that(file, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(file.path.parent))
+    file.path.write_text(file.path.read_text() + "\n[admissions]\n")
+    assert run("apply --yes").exit_code == 0
+    (token := file.data / "admissions.token").write_text("stolen")
+    (urls := backup._urls_file(file)).parent.mkdir(parents=True)
+    urls.write_text('{"services": []}')
+    assert run("backup old.tar").exit_code == 0
+    urls.unlink()
+    shutil.copytree(file.keys, file.data / "old-keys")
+
+    assert run("key replace admissions --yes").exit_code == 0
+    assert not token.exists()
+    assert "Restored" in run("restore old.tar --yes").output
+    assert (token.exists(), urls.exists()) == (False, True)
+    shutil.copytree(file.data / "old-keys", file.keys, dirs_exist_ok=True)
+    assert "is no longer a KYC provider" in run("apply --yes").output
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        ('platform = "own"', 'platform = "OWN"', "in lower case"),
+        ("[keeper]", '[admissions]\nfaucetDayUsd = "$1,000"\n[keeper]', "a whole number"),
+        ("[keeper]", '[admissions]\nport = "8600"\n[keeper]', "without quotes"),
+    ],
+)
+def test_apply__value_in_the_wrong_form__names_the_right_one(path, old, new, words):
+    edit(path, old, new)
+    assert words in run("apply --yes").output
 
 
 def test_backup__keep__deletes_only_older_backups_with_the_default_name(file, tmp_path):
@@ -117,6 +168,9 @@ def test_backup__keep__deletes_only_older_backups_with_the_default_name(file, tm
 
     assert len(list(disk.glob("????-*.tar"))) == 2
     assert (disk / "mine.tar").exists()
+    assert "warning" not in run("backup nightly/ --keep 14").output
+    assert len(list((tmp_path / "nightly").glob("????-*.tar"))) == 1
+    assert "each backup overwrites" in run("backup weekly --keep 14").output
 
 
 def test_status__from_cron__has_the_variables_of_the_folder(file, monkeypatch):

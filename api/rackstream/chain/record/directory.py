@@ -16,6 +16,7 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -65,6 +66,11 @@ def file_url(url: str) -> str:
     return url if urlsplit(url).path.strip("/") else url.rstrip("/") + PATH
 
 
+def path_of(chain_id: int, oracle: Address) -> Path:
+    """Return the file in which this user keeps a platform's announcements."""
+    return user_data_path("rackstream") / "services" / f"{chain_id}-{oracle}.json"
+
+
 class Directory:
     """Discovers and verifies the URLs of a platform's services, and caches them on disk.
 
@@ -75,7 +81,7 @@ class Directory:
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
         self._client, self._oracle = client, MetricsOracle(client, oracle)
         self.url = url and file_url(url)
-        self._path = user_data_path("rackstream") / "services" / f"{client.chain_id}-{oracle}.json"
+        self._path = path_of(client.chain_id, oracle)
         self._known: dict[object, Announcement] = {}
         self._published: list[Announcement] = []
         self.members: Sequence[Address] = ()

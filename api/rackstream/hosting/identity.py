@@ -1,0 +1,88 @@
+"""Decides whether a backup belongs to the folder into which it is restored."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from rackstream.chain import deployments
+from rackstream.config_files import read_table
+from rackstream.errors import ConfigurationError, InvalidInput
+from rackstream.hosting.config import OWN_PLATFORM
+from rackstream.kit.cli.accounts import address_in
+from rackstream.types import Address
+
+
+@dataclass
+class Identity:
+    """The chain, platform and cluster that a folder's files name, and the unreadable files."""
+
+    parts: dict[str, object] = field(default_factory=dict)
+    damaged: list[Path] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, config: Path, fallback: Path) -> Identity:
+        """Read a folder. If its `config` is missing or damaged, the file `fallback` says where
+        the deployment record and the GPU manifest are."""
+        found = cls()
+        if found._read("chain", config, "chainId"):
+            document = read_table(config)
+        else:
+            document = read_table(fallback)
+        records = str(document.get("platform", OWN_PLATFORM))
+        if records == OWN_PLATFORM or "://" in records:
+            records = str(deployments.DIRECTORY)
+        folder = config.parent
+        record = deployments.path_of(folder / Path(records).expanduser(), document["chainId"])
+        found._read("platform", record, "contracts", "Authority", "address")
+        match document.get("cluster"):
+            case None:
+                found.parts["cluster"] = "none"
+            case {"gpuManifest": str(manifest)}:
+                found._read("cluster", folder / manifest, "clusterId")
+            case _:
+                found.damaged.append(config)
+        return found
+
+    def _read(self, part: str, file: Path, *keys: str) -> bool:
+        if not file.is_file():
+            return False
+        try:
+            value: Any = read_table(file, file.stat().st_size)
+            for key in keys:
+                value = value[key]
+        except (InvalidInput, KeyError, TypeError):
+            self.damaged.append(file)
+            return False
+        self.parts[part] = value
+        return True
+
+
+def require_same_machine(
+    source: Path, saved_config: Path, saved_keys: Collection[Address], folder: Path
+) -> list[Path]:
+    """Raise ConfigurationError if the backup `source` and `folder` differ in chain, platform,
+    cluster or party. Return the folder's files that could not be compared."""
+    saved = Identity.of(saved_config, saved_config)
+    damaged: list[Path] = []
+    for name in dict.fromkeys([saved_config.name, "rackstream.toml"]):
+        present = Identity.of(folder / name, saved_config)
+        damaged += [file for file in present.damaged if file not in damaged]
+        for part, here in present.parts.items():
+            if saved.parts.get(part, here) != here:
+                raise ConfigurationError(
+                    f"{source} belongs to {part} {saved.parts[part]}, and this folder to {part}"
+                    f" {here}. Restore it in an empty folder",
+                    value=saved.parts[part],
+                    limit=here,
+                )
+    # Founders and reporters have no cluster, so only their keys tell them apart.
+    is_undecided = damaged or saved.damaged or saved.parts.get("cluster") == "none"
+    own_keys = set(map(address_in, folder.glob("keys/**/*.json")))
+    if is_undecided and own_keys and own_keys.isdisjoint(saved_keys):
+        raise ConfigurationError(
+            f"{source} belongs to another party. Restore it in an empty folder"
+        )
+    return damaged
