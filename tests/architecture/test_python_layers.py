@@ -11,7 +11,7 @@ PACKAGE = ROOT / "api" / "rackstream"
 
 BASE = {
     "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
-    "config_files", "schemas", "http_client", "tls", "redaction", "atomic_files",
+    "config_files", "schemas", "http_client", "tls", "redaction", "atomic_files", "deadline",
 }  # fmt: skip
 """Open to every room."""
 
@@ -41,6 +41,7 @@ MAY_IMPORT = {
     "proxies": {"errors"},
     "http_client": {"proxies"},
     "tls": set(),
+    "deadline": set(),
     "atomic_files": set(),
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},

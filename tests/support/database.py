@@ -10,7 +10,6 @@ from functools import cached_property
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import psycopg
 import pytest
 from sqlalchemy import text
 
@@ -26,7 +25,7 @@ class Postgres(EmbeddedPostgres):
 
     def stop_housekeeping(self) -> None:
         """Vacuum would visit each of the tests' many databases once a minute."""
-        with psycopg.connect(self._running().get_uri("postgres"), autocommit=True) as connection:
+        with self._connect() as connection:
             for setting in ("autovacuum", "full_page_writes", "jit"):
                 connection.execute(f"alter system set {setting} = off")
             connection.execute("select pg_reload_conf()")

@@ -14,17 +14,15 @@ from typing import IO, Any, LiteralString
 
 import psycopg
 
+from rackstream.deadline import Deadline
 from rackstream.domain.signing.codec import address_bytes
+from rackstream.errors import ConfigurationError
 from rackstream.kit.processes import ProcessFailure, Supervisor, signals_deferred
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import Address
 
-# After a crash the server replays its log first, and waits until its old processes have ended.
+# After a crash the server refuses to start until its old processes have ended.
 _RECOVERY_SECONDS = 30.0
-
-# Errors after which a start is worth retrying. The wheel waits ten seconds for a server that
-# replays its log, and then asserts that it is ready.
-_NOT_YET = (RuntimeError, OSError, AssertionError, subprocess.SubprocessError, psycopg.Error)
 
 
 class Postgres:
@@ -38,20 +36,17 @@ class Postgres:
         self._pid: int | None = None
 
     def start(self) -> None:
-        deadline = time.monotonic() + _RECOVERY_SECONDS
+        deadline = Deadline(_RECOVERY_SECONDS)
         while True:
             try:
                 self._server.start()
                 self._server.url("postgres")
                 self._pid = self._server.pid
                 return
-            except _NOT_YET as error:
-                if time.monotonic() > deadline:
-                    raise ProcessFailure(
-                        f"PostgreSQL in {self._data} does not start: {error}"
-                    ) from error
+            except (ConfigurationError, OSError, psycopg.Error) as error:
+                if deadline.has_passed():
+                    raise ProcessFailure(f"the database does not start: {error}") from error
                 time.sleep(0.25)
-                self._server = EmbeddedPostgres(self._data)
 
     @contextmanager
     def starting(
@@ -175,9 +170,7 @@ class Postgres:
         return True
 
     def stop(self) -> None:
-        if self.is_alive():
-            self._server.stop()
-        self._server = EmbeddedPostgres(self._data)
+        self._server.stop()
         self._pid = None
 
     @property

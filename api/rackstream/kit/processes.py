@@ -27,6 +27,7 @@ from types import FrameType
 from typing import Final, Protocol, TypeVar
 
 from rackstream.concurrency import cancel
+from rackstream.deadline import Deadline
 from rackstream.errors import RackstreamError
 
 Result = TypeVar("Result")
@@ -148,7 +149,7 @@ class Program:
     Attributes:
         environment: The complete environment of the process.
         is_ready: Polled after the start until it returns True.
-        ready_seconds: The time limit for becoming ready.
+        ready_seconds: The time limit for becoming ready on an idle machine.
     """
 
     name: str
@@ -185,11 +186,11 @@ class Program:
 
     def wait_until_ready(self) -> None:
         """Wait until the process is ready. Raises ProcessFailure if it dies or times out."""
-        deadline = time.monotonic() + self.ready_seconds
+        deadline = Deadline(self.ready_seconds)
         while not self.is_ready():
             if not self.is_alive():
                 raise ProcessFailure(f"{self.name} ended while starting:\n{self.log_tail()}")
-            if time.monotonic() > deadline:
+            if deadline.has_passed():
                 raise ProcessFailure(
                     f"{self.name} was not ready within {self.ready_seconds:.0f} seconds:\n"
                     f"{self.log_tail()}"

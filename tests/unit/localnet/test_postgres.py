@@ -9,6 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from rackstream.errors import ConfigurationError
 from rackstream.hosting import postgres
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.processes import ProcessFailure
@@ -40,8 +41,7 @@ def server_that_fails(
 
 
 def test_start__still_replaying_its_log__waited_for(monkeypatch, tmp_path):
-    """The wheel gives up in its own ways: after ten seconds with an assertion that says nothing."""
-    errors = (AssertionError(), RuntimeError(), psycopg.OperationalError())
+    errors = (ConfigurationError("shared memory is still in use"), psycopg.OperationalError())
     server = server_that_fails(monkeypatch, tmp_path, *errors)
     server.start()
     assert server.url("postgres") == "postgres"
@@ -49,6 +49,6 @@ def test_start__still_replaying_its_log__waited_for(monkeypatch, tmp_path):
 
 def test_start__not_in_time__process_failure(monkeypatch, tmp_path):
     monkeypatch.setattr(postgres, "_RECOVERY_SECONDS", -1.0)
-    server = server_that_fails(monkeypatch, tmp_path, AssertionError())
+    server = server_that_fails(monkeypatch, tmp_path, psycopg.OperationalError())
     with pytest.raises(ProcessFailure, match="does not start"):
         server.start()

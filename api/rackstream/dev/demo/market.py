@@ -9,7 +9,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Sequence
 from dataclasses import astuple
 from functools import partial
@@ -17,6 +16,7 @@ from functools import partial
 import httpx
 
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
 from rackstream.dev.localnet.setup.actors import Actors
@@ -155,12 +155,12 @@ class DemoMarket:
     async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
         """Fetch the reporters' statement of a lease's downtime. Reporters can lag or restart, so
         retry until a quorum of them has seen the hour's report."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = Deadline(_PATIENCE_SECONDS)
         reporters = [reporter.address for reporter in dev_accounts.REPORTERS]
         while True:
             try:
                 return await self._collector.collect(lease, until_epoch, reporters)
             except NoStatement:
-                if time.monotonic() > deadline:
+                if deadline.has_passed():
                     raise
             await asyncio.sleep(_POLL_SECONDS)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -71,6 +72,9 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
     output.print()
     for what, path in files.items():
         output.print(f"{what:9}{escape(str(path))}", soft_wrap=True, highlight=False)
+    if result.succeeded:
+        command = "make up" if "MAKELEVEL" in os.environ else "rackstream up"
+        output.print(f"Next: `{command}` keeps this system running, with web pages to invest on.")
 
 
 def notes(result: DemoResult) -> Iterator[str]:

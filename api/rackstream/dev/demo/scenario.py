@@ -34,6 +34,7 @@ from functools import partial
 
 from rackstream.chain.contracts import ClusterShare, MetricsOracle, Stablecoin, Waterfall
 from rackstream.chain.views import RATE_SCALE, MeterReading, WaterfallState
+from rackstream.deadline import Deadline
 from rackstream.dev.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
 from rackstream.dev.demo.share_loan import BORROWER, DemoShareLoan
 from rackstream.dev.localnet import dev_accounts
@@ -310,12 +311,12 @@ class DemoScenario:
 
     async def _until_settled(self) -> None:
         """Wait until the x402 payments of all answered requests are on chain."""
-        deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
+        deadline = Deadline(_COLLECT_PATIENCE_SECONDS)
         while waiting := [auth for auth in self.customers.taken if not await self._is_used(auth)]:
-            if time.monotonic() > deadline:
+            if deadline.has_passed():
                 raise ScenarioFailure(
                     f"the gateway did not settle {len(waiting)} x402 payments within"
-                    f" {_COLLECT_PATIENCE_SECONDS:.0f} seconds: see its log"
+                    f" {deadline.waited_seconds:.0f} seconds: see its log"
                 )
             await asyncio.sleep(_POLL_SECONDS)
 
@@ -325,7 +326,7 @@ class DemoScenario:
     async def _until_collected(self) -> None:
         """Wait until all vouchers are collected, the usage of all x402 payments is reported, and
         all receipts have proofs."""
-        deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
+        deadline = Deadline(_COLLECT_PATIENCE_SECONDS)
         sent = -1
         while True:
             # Each of the gateway's transactions must be final before it sends the next one.
@@ -340,10 +341,10 @@ class DemoScenario:
                 self.receipts = await self.customers.receipts()
                 if all(proven.root is not None for proven in self.receipts):
                     return
-            if time.monotonic() > deadline:
+            if deadline.has_passed():
                 raise ScenarioFailure(
                     "the gateway did not finish its payments within"
-                    f" {_COLLECT_PATIENCE_SECONDS:.0f} seconds: see its log. In 10⁻⁶ dollars:"
+                    f" {deadline.waited_seconds:.0f} seconds: see its log. In 10⁻⁶ dollars:"
                     f" {self.charged.spent_usd6} charged to vouchers,"
                     f" {self.charged.collected_usd6} collected, {waiting} of x402 without a usage"
                     " report"
@@ -365,8 +366,8 @@ class DemoScenario:
         """
         patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
         started = time.monotonic()
-        closing_at = started + 60 + 20 * patience
-        give_up_at = closing_at + 60 + 20 * patience
+        closing = Deadline(60 + 20 * patience)
+        giving_up = Deadline(120 + 40 * patience)
         ended = epoch_end(Epoch(epoch)) + 1
         last_open = epoch_end(Epoch(epoch)) + CLOSE_SECONDS - 1
         await self.chain.move_to(ended)
@@ -375,7 +376,7 @@ class DemoScenario:
             if selling.done():
                 selling.result()
             now = time.monotonic()
-            if now > give_up_at:
+            if giving_up.has_passed():
                 raise ScenarioFailure(
                     f"epoch {epoch} did not become final within {now - started:.0f} seconds:"
                     " see the reporters' logs"
@@ -383,8 +384,9 @@ class DemoScenario:
             if now > nudge_at and selling.done():
                 # A restarted node's clock can be back before the end of the epoch.
                 at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
-                await self.chain.move_to(at if now > closing_at else min(at, last_open))
-                if now > closing_at:
+                is_closing = closing.has_passed()
+                await self.chain.move_to(at if is_closing else min(at, last_open))
+                if is_closing:
                     # Keep fewer than CONFIRMATIONS blocks between two checkpoints.
                     await self.chain.checkpoint()
                 nudge_at = now + patience / 4

@@ -10,6 +10,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 
+from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.financiers import Financiers
@@ -82,11 +83,11 @@ async def _until_final(
     counted: Callable[[], int],
 ) -> None:
     """Move the clock to `at` and wait until the epoch is final. Raises ProcessFailure."""
-    deadline = time.monotonic() + _CATCH_UP_SECONDS
+    deadline = Deadline(_CATCH_UP_SECONDS)
     while counted() < epoch:
-        if time.monotonic() > deadline:
+        if deadline.has_passed():
             raise ProcessFailure(
-                f"epoch {epoch} did not become Final within {_CATCH_UP_SECONDS} seconds"
+                f"epoch {epoch} did not become Final within {deadline.waited_seconds:.0f} seconds"
             )
         # A restarted node's clock can be back before the epoch's end.
         await chain.move_to(min(at, int(time.time())))

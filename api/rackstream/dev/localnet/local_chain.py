@@ -7,7 +7,6 @@ since that checkpoint, and resends them in order after a restart. Nonces prevent
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
@@ -16,6 +15,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract
 from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction
 from rackstream.chain.views import Fees, Receipt
+from rackstream.deadline import Deadline
 from rackstream.dev.localnet.anvil import NodeGone
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainUnavailable, ContractReverted, NodeRefused, Unavailable
@@ -139,7 +139,7 @@ class LocalChain:
 
     async def retry(self, ask: Callable[[], Awaitable[Answer]]) -> Answer:
         """Call `ask`, and repeat it if the node is unavailable or restarts meanwhile."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = Deadline(_PATIENCE_SECONDS)
         while True:
             self.supervisor.check()
             try:
@@ -152,7 +152,7 @@ class LocalChain:
                     return answer
                 # Otherwise the answer can come from a chain without the lost transactions.
             except Unavailable as error:
-                if time.monotonic() > deadline:
+                if deadline.has_passed():
                     raise ProcessFailure(f"the chain did not come back: {error}") from error
                 await asyncio.sleep(0.1)
 
@@ -188,11 +188,11 @@ class LocalChain:
             receipt = await self.client.receipt(sent.signed.hash)
             if receipt is None:
                 await self.client.send_raw(sent.signed.raw)
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = Deadline(_PATIENCE_SECONDS)
         while receipt is None:
             if self.node.generation != generation:
                 raise ChainUnavailable(self.client.node.url, "the node was started again")
-            if time.monotonic() > deadline:
+            if deadline.has_passed():
                 raise ProcessFailure(f"0x{sent.signed.hash.hex()} was not mined")
             await asyncio.sleep(_POLL_SECONDS)
             receipt = await self.client.receipt(sent.signed.hash)

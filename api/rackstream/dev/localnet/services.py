@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import (
     IDLE_WATTS,
@@ -143,8 +144,8 @@ def migrate(launcher: Launcher, logs: Path, url: str) -> None:
         launcher=launcher,
     )
     program.launch()
-    deadline = time.monotonic() + _READY_PATIENCE_SECONDS
-    while program.is_alive() and time.monotonic() < deadline:
+    deadline = Deadline(_READY_PATIENCE_SECONDS)
+    while program.is_alive() and not deadline.has_passed():
         time.sleep(0.02)
     program.stop()
 
@@ -396,12 +397,13 @@ class ServiceProcesses:
 
     def _until_working(self, program: Program, url: str) -> None:
         program.wait_until_ready()
-        name, deadline = program.name, time.monotonic() + _READY_PATIENCE_SECONDS
+        name = program.name
+        deadline = Deadline(_READY_PATIENCE_SECONDS)
         while not is_answering(f"{url}/readyz"):
             self._supervisor.check()
-            if time.monotonic() > deadline:
+            if deadline.has_passed():
                 raise ProcessFailure(
-                    f"{name} was not ready within {_READY_PATIENCE_SECONDS:.0f} seconds;"
+                    f"{name} was not ready within {deadline.waited_seconds:.0f} seconds;"
                     f" {url}/readyz shows the reason"
                 )
             time.sleep(0.02)

@@ -8,7 +8,6 @@ can therefore be higher than the sum of the customers' bills.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -21,6 +20,7 @@ from rackstream.chain.clock import CACHE_SECONDS
 from rackstream.client.chat import RECEIPT_HEADER
 from rackstream.client.transport import AsyncPayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
+from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, PRICE, LocalCluster
 from rackstream.dev.localnet.customers.fast_transport import FastTransport
@@ -162,7 +162,7 @@ class InferenceCustomers:
     async def _answered(
         self, send: Callable[[], Awaitable[httpx.Response]], payer: Account | None = None
     ) -> httpx.Response:
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = Deadline(_PATIENCE_SECONDS)
         while True:
             try:
                 answer = await send()
@@ -175,7 +175,7 @@ class InferenceCustomers:
                 why, is_refused = reason_of(error), False
                 is_unsent = isinstance(error, httpx.ConnectError)
             self.chain.supervisor.check()
-            if is_refused or time.monotonic() > deadline:
+            if is_refused or deadline.has_passed():
                 raise ProcessFailure(f"the gateway did not answer a customer's request: {why}")
             if payer is not None and not is_unsent:
                 self.repeats[payer] += 1
