@@ -15,7 +15,7 @@ from rackstream.gateway.inference.fleet import load_fleet
 from rackstream.hosting import config
 
 UNKNOWN = "qqqq"
-SERVICES = ("[reporter]", "[agent]", "[gateway]", "[keeper]", "[web]")
+SERVICES = ("[reporter]", "[agent]", "[gateway]", "[keeper]", "[web]", "[admissions]")
 CLUSTER = ("", "[spec]", "[forecast]", "[offering]", "[[loans]]")
 SCENARIO = ("", "[gpus]", "[shares]", "[[loans]]", "[rent]", "[outage]", "[refinancing]")
 
@@ -33,7 +33,7 @@ def _scenario_with(header):
 
 def _documents():
     """Each table's name, its file's reader, and a document with an unknown key in that table."""
-    for header in ("", "[[sell]]", *SERVICES):
+    for header in ("", "[[sell]]", "[roles]", *SERVICES):
         yield f"rackstream.toml {header}", config.read, f"{header}\n{UNKNOWN} = 1"
     for header in CLUSTER:
         offering = "[offering]\n" * (header == "[[loans]]")

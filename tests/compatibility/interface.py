@@ -266,6 +266,38 @@ def imports() -> Iterator[str]:
                 yield from _of_signature(f"{module}.{name}", found)
 
 
+def library() -> Iterator[str]:
+    """`import rackstream`: its names, the verbs of its classes, and the fields of their results."""
+    package = import_module("rackstream")
+    for name in package.__all__:
+        yield f"rackstream: has {name}"
+        found = getattr(package, name)
+        if inspect.isfunction(found):
+            yield from _of_call(f"rackstream.{name}", found)
+        elif inspect.isclass(found) and not issubclass(found, Exception):
+            yield from _of_class(name, found)
+    results = import_module("rackstream.library.results")
+    for name, found in inspect.getmembers(results, inspect.isclass):
+        if found.__module__ == results.__name__:
+            fields = getattr(found, "model_fields", ())
+            yield from (f"results.{name}: has {field}" for field in fields)
+
+
+def _of_class(name: str, kind: type) -> Iterator[str]:
+    for member in {*dir(kind), *inspect.get_annotations(kind)}:
+        if not member.startswith("_"):
+            yield f"{name}: has {member}"
+            if inspect.isfunction(method := getattr(kind, member, None)):
+                yield from _of_call(f"{name}.{member}", method)
+
+
+def _of_call(name: str, function: Callable[..., Any]) -> Iterator[str]:
+    """A signature without `**options`. These are a command's flags, which `verbs` records."""
+    parameters = inspect.signature(function).parameters.values()
+    rest = {parameter.name for parameter in parameters if parameter.kind is parameter.VAR_KEYWORD}
+    return (line for line in _of_signature(name, function) if line.split()[2] not in rest)
+
+
 def make() -> Iterator[str]:
     """The targets of the Makefile with the variables that they read."""
     text = (ROOT / "Makefile").read_text()
@@ -467,6 +499,7 @@ INTERFACES: Mapping[str, Callable[[], Iterator[str]]] = {
         services,
         console,
         imports,
+        library,
         make,
         environment,
         files,

@@ -1,0 +1,116 @@
+"""The state of `make up` of a release opens with today's code, says the same, and goes on.
+
+Each has the same trade, subscription and imported line of income.
+"""
+
+from typing import NamedTuple
+
+import pytest
+from click.testing import CliRunner
+
+from rackstream.cli.root import rackstream
+from tests.compatibility.stored import AGENT, HOUR, Stored, address, get, until
+
+
+class Release(NamedTuple):
+    name: str
+    first_epoch: int
+    report: tuple[int, int]
+    """A final epoch of cluster 1, and its energy in Wh."""
+    receipt: str
+    charge_usd6: int
+
+
+RELEASES = (
+    Release(
+        "399b190",
+        first_epoch=499_580,
+        report=(499_581, 7_850),
+        receipt="409e49d0eb0f9328c5d7080b6b9fdc54",
+        charge_usd6=780,
+    ),
+    Release(
+        "3eec50b",
+        first_epoch=499_592,
+        report=(499_592, 6_878),
+        receipt="b9e28591f8d20bac82ded3e5df45e200",
+        charge_usd6=49,
+    ),
+)
+HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
+
+
+@pytest.fixture(scope="module", params=RELEASES, ids=lambda release: release.name)
+def release(request):
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def stored(release, postgres, tmp_path_factory):
+    stored = Stored(release.name, tmp_path_factory.mktemp("stored"), postgres.url)
+    try:
+        stored.start_chain()
+        stored.confirm()
+        stored.start_services()
+        stored.start_web()
+        yield stored
+    finally:
+        stored.close()
+
+
+def run(stored, line):
+    place = ["--rpc-url", stored.chain_url, "--deployments", str(stored.deployments)]
+    result = CliRunner().invoke(rackstream, [*line.split(), *place], catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+
+
+def dollars_of(stored, account):
+    return stored.read(stored.record["stablecoin"], "balanceOf(address)", account)[0]
+
+
+def test_up__on_the_released_folder__finds_the_run_to_continue(release, stored, tmp_path):
+    saved = stored.saved_run(tmp_path)
+    assert (saved.cluster_id, saved.second_cluster_id) == (1, 2)
+    assert saved.first_epoch == release.first_epoch
+
+
+def test_services__on_their_released_databases__say_the_same(release, stored):
+    epoch, energy_wh = release.report
+    for url in stored.reporter_urls:
+        report = get(f"{url}/v1/clusters/1/reports/{epoch}")
+        assert (report["state"], report["figures"]["energyWh"]) == ("final", energy_wh)
+    assert stored.proven_charge_usd6(release.receipt) == release.charge_usd6
+    trades = get(f"{stored.web_url}/v1/clusters/1/trades")["trades"]
+    bought = sum(int(trade["units"]) for trade in trades if trade["buyer"] == address(15))
+    assert bought == 3_631_082_062
+    assert get(f"{stored.web_url}/v1/offerings/3")["subscribedShares"] == 1_850
+
+
+def test_import__line_that_the_release_paid__is_not_paid_again(stored, tmp_path):
+    file = tmp_path / "income.csv"
+    file.write_text("date,reference,amount\n2026-12-27,R-1,120.50\n2026-12-27,R-2,3.00\n")
+    before = dollars_of(stored, address(8))
+    run(stored, f"income import 1 {file} --account TEST::8 --yes")
+    assert before - dollars_of(stored, address(8)) == 3_000_000
+
+
+def test_services__on_their_released_data__report_the_next_hour(release, stored):
+    oracle = stored.address_of("MetricsOracle")
+    (epoch,) = stored.read(oracle, "nextEpoch(uint32)", 1)
+    stored.start_keeper()
+    stored.start_agent(release.first_epoch)
+    stored.move_to((epoch + 1) * HOUR + HOUR // 2)
+
+    def has_continued(url):
+        agents = get(f"{url}/v1/clusters/1")["agents"]
+        return any(one["agent"] == address(AGENT) and one["sequence"] > 8 for one in agents)
+
+    until(lambda: all(map(has_continued, stored.reporter_urls)), "a batch after the stored ones")
+    until(lambda: stored.read(oracle, "nextEpoch(uint32)", 1) == [epoch + 1], "a report")
+
+
+def test_claim__of_released_income__is_paid(stored):
+    before = dollars_of(stored, HOLDER)
+    run(stored, "income claim --cluster 1 --account TEST::10 --yes")
+    (claimed,) = stored.read(stored.share, "claimedUsd6(address)", HOLDER)
+    assert dollars_of(stored, HOLDER) - before == claimed > 0
