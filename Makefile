@@ -4,16 +4,18 @@
 SHELL := /bin/sh
 
 PYTHON ?=
-HOST_PATH := $(PATH)
+export HOST_PATH := $(PATH)
 BIN := .venv/bin
-# Marks of an environment that can run Rackstream, and of one that can also test and check it.
-RUNNABLE := .toolchain/runnable
-READY := .toolchain/ready
+# An environment that can run Rackstream, and one that can also test and check it.
+RUNNABLE := .runnable
+READY := .ready
 
 # The same as `.toolchain/activate` sets. Bytecode is wanted: without it every start takes twice as long.
 export PATH := $(CURDIR)/.toolchain/bin:$(CURDIR)/.venv/bin:$(PATH)
 export SOLCX_BINARY_PATH := $(CURDIR)/.toolchain/solcx
+ifeq ($(shell uname),Linux)
 export ETH_HASH_BACKEND := pysha3
+endif
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
@@ -22,12 +24,13 @@ help: ## Say what the commands are
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-9s %s\n", $$1, $$2}' Makefile
 	@echo; echo "Needs Python 3.11, 3.12 or 3.13 and make; the rest comes from PyPI and npm. PYTHON=… names an interpreter."
 
-$(RUNNABLE) $(READY): requirements.lock package-lock.json $(addprefix scripts/_toolchain/,environment.py packages.py toolchain.py)
-	@python=$(if $(PYTHON),"$(PYTHON)",$$(PATH="$(HOST_PATH)"; for name in python3 python3.13 python3.12 python3.11 python; do \
+# The script decides what is missing: file times show neither a moved clone nor a removed package.
+.PHONY: $(RUNNABLE) $(READY)
+$(RUNNABLE) $(READY):
+	@python=$(if $(PYTHON),"$(PYTHON)",$$(PATH="$$HOST_PATH"; for name in python3 python3.13 python3.12 python3.11 python; do \
 		command -v $$name && break; done)); \
 	if [ -z "$$python" ]; then echo "setup: no Python on PATH; 3.11, 3.12 or 3.13 is needed" >&2; exit 1; fi; \
-	PATH="$(HOST_PATH)" "$$python" -m scripts._toolchain.environment --python "$(PYTHON)" $(if $(filter $(READY),$@),--development)
-	@touch $@
+	PATH="$$HOST_PATH" "$$python" -m scripts._toolchain.environment --python "$(PYTHON)" $(if $(filter $(READY),$@),--development)
 
 .PHONY: setup
 setup: $(READY) ## Make .venv and .toolchain from the lock files
@@ -110,7 +113,7 @@ bench: $(READY) ## Measure speed (AREA=domain; all areas without it)
 verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises, prove, chaos, launch or wallets; MINUTES=, MUTANTS=n or all, SEED=)
 	@case "$(KIND)" in \
 	fuzz) FOUNDRY_FUZZ_RUNS=5000 FOUNDRY_INVARIANT_RUNS=400 FOUNDRY_INVARIANT_DEPTH=500 forge test --summary && \
-		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property $(ARGS) && \
+		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property -o testpaths=tests $(ARGS) && \
 		$(BIN)/python -m tests.fuzzing $(if $(MINUTES),--minutes $(MINUTES));; \
 	mutate) $(BIN)/python -m tests.mutation $(if $(MUTANTS),--mutants $(MUTANTS)) $(ARGS);; \
 	promises) $(BIN)/python -m tests.mutation.promises $(ARGS);; \

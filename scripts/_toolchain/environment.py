@@ -12,6 +12,7 @@ import argparse
 import fcntl
 import hashlib
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -23,8 +24,11 @@ ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / ".venv"
 TOOLCHAIN = ROOT / ".toolchain"
 STAMP = TOOLCHAIN / "environment"
+"""A digest of the last complete set-up's inputs, then the paths that it installed."""
+UNFINISHED = TOOLCHAIN / "installing"
+"""Exists while packages are installed. An interruption can leave half a package."""
 DEVELOPMENT = TOOLCHAIN / "ready"
-"""The Makefile's mark of an environment with the tools for tests and checks."""
+"""The mark of an environment with the tools for tests and checks."""
 LOG = TOOLCHAIN / "setup.log"
 LOCK_FILE = ROOT / "requirements.lock"
 
@@ -48,7 +52,7 @@ _DEVELOPMENT_IMPORTS = ("ape.contracts, ape.managers.project, ape_foundry.provid
 def version_of(python: str) -> tuple[int, int] | None:
     """An interpreter's major and minor version; None if it cannot make environments."""
     try:
-        answer = subprocess.run([python, "-c", _PROBE], capture_output=True, text=True, timeout=30)
+        answer = subprocess.run([python, "-c", _PROBE], capture_output=True, text=True, timeout=300)
     except (OSError, subprocess.TimeoutExpired):
         return None
     if answer.returncode != 0:
@@ -69,7 +73,7 @@ def find_python(asked: str | None) -> str:
         version = version_of(path)
         if version in SUPPORTED:
             return path
-        what = "cannot make environments (is its venv package installed?)"
+        what = "cannot make environments (on Debian and Ubuntu: apt install python3-venv)"
         seen.append(f"{path}: {what if version is None else '{}.{}'.format(*version)}")
     found = "\n".join(f"  {line}" for line in seen) or f"  {asked or 'no python3'}: not found"
     sys.exit(
@@ -84,27 +88,46 @@ def is_usable(python: Path) -> bool:
     """
     if not python.exists() or version_of(str(python)) not in SUPPORTED:
         return False
-    pip = VENV / "bin" / "pip"
-    return pip.exists() and str(VENV) in pip.read_text().splitlines()[0]
+    configuration = VENV / "pyvenv.cfg"
+    if UNFINISHED.exists() or not configuration.exists() or not python.with_name("pip").exists():
+        return False
+    # The file quotes the command that made the environment.
+    return os.fsencode(f" {VENV}\n") in configuration.read_bytes()
+
+
+def inputs_digest(is_development: bool) -> str:
+    files = [LOCK_FILE, ROOT / "package-lock.json", *sorted(Path(__file__).parent.glob("*.py"))]
+    contents = b"".join(file.read_bytes() for file in files)
+    return hashlib.sha256(contents + os.fsencode(f"{ROOT} {is_development}")).hexdigest()
+
+
+def installed_paths() -> list[str]:
+    """Paths that disappear if another tool removes a package or changes its version."""
+    patterns = (".venv/bin/python", ".venv/lib/*/site-packages/*.dist-info", ".toolchain/bin/*")
+    return [str(path.relative_to(ROOT)) for pattern in patterns for path in ROOT.glob(pattern)]
+
+
+def is_current(is_development: bool) -> bool:
+    """Whether the last set-up had the same inputs, and all that it installed is still there."""
+    if not STAMP.exists():
+        return False
+    digest, *paths = STAMP.read_text().split("\n")
+    return digest == inputs_digest(is_development) and all((ROOT / path).exists() for path in paths)
 
 
 def say(text: str) -> None:
     print(f"setup: {text}", file=sys.stderr, flush=True)
 
 
-def ensure_packages(asked: str | None, is_development: bool) -> tuple[Path, bool]:
-    """The environment's interpreter, with the locked packages installed, and whether anything had
-    to be done. Ends the run if `.venv` is a link to another environment.
+def ensure_packages(asked: str | None, is_development: bool) -> Path:
+    """The environment's interpreter, with the locked packages installed. Ends the run if `.venv`
+    is a link to another environment.
     """
     python = VENV / "bin" / "python"
     locked = packages.read_lock(LOCK_FILE.read_text())
     if not is_development:
         locked = packages.without_development_tools(locked)
-    wanted = hashlib.sha256(("".join(one.text for one in locked) + str(ROOT)).encode()).hexdigest()
-    usable = is_usable(python)
-    if usable and STAMP.exists() and STAMP.read_text() == wanted:
-        return python, False
-    if not usable:
+    if not is_usable(python):
         if VENV.is_symlink():
             sys.exit(
                 f"setup: {VENV} is a link to {VENV.resolve()}, which was not made for this checkout"
@@ -116,23 +139,20 @@ def ensure_packages(asked: str | None, is_development: bool) -> tuple[Path, bool
         if made.returncode != 0:
             sys.exit(f"setup: {base} -m venv failed; its message is above")
     say("installing the packages of requirements.lock")
-    STAMP.unlink(missing_ok=True)
+    UNFINISHED.touch()
     packages.install(python, locked, LOG)
-    STAMP.write_text(wanted)
-    return python, True
+    UNFINISHED.unlink()
+    return python
 
 
 def put_sources_on_path(python: Path) -> None:
     """Let the environment import and run `rackstream` from this checkout."""
-    folder = subprocess.run(
-        [str(python), "-c", "import sysconfig; print(sysconfig.get_path('purelib'))"],
-        capture_output=True, text=True, check=True,
-    ).stdout.strip()  # fmt: skip
-    (Path(folder) / "rackstream.pth").write_text(f"{ROOT / 'api'}\n")
+    for folder in python.parents[1].glob("lib/*/site-packages"):
+        # A relative path has no accents, which Python would read in the locale's encoding.
+        (folder / "rackstream.pth").write_text(os.path.relpath(ROOT / "api", folder) + "\n")
     command = python.with_name("rackstream")
-    command.write_text(
-        f'#!/bin/sh\nunset PYTHONDONTWRITEBYTECODE\nexec "{python}" -m rackstream "$@"\n'
-    )
+    start = f'exec {shlex.quote(str(python))} -m rackstream "$@"'
+    command.write_text(f"#!/bin/sh\nunset PYTHONDONTWRITEBYTECODE\n{start}\n")
     command.chmod(0o755)
 
 
@@ -148,6 +168,22 @@ def compile_common_imports(python: Path, is_development: bool) -> list[subproces
     ]
 
 
+def set_up(asked: str | None, is_development: bool) -> None:
+    STAMP.unlink(missing_ok=True)
+    python = ensure_packages(asked, is_development)
+    put_sources_on_path(python)
+    compiling = compile_common_imports(python, is_development)
+    toolchain = [str(python), str(ROOT / "scripts" / "_toolchain" / "toolchain.py")]
+    status = subprocess.run(toolchain + ["--development"] * is_development, cwd=ROOT).returncode
+    for process in compiling:
+        process.wait()
+    if status != 0:
+        sys.exit(1)
+    if is_development:
+        DEVELOPMENT.touch()
+    STAMP.write_text("\n".join([inputs_digest(is_development), *installed_paths()]))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Make .venv and .toolchain from the lock files.")
     parser.add_argument("--python", help="the interpreter to make .venv with")
@@ -155,6 +191,8 @@ def main() -> None:
     arguments = parser.parse_args()
     if sys.version_info < (3, 8):
         sys.exit(f"setup: Python {SUPPORTED_WORDS} is needed; this is {sys.version.split()[0]}")
+    if os.pathsep in str(ROOT):
+        sys.exit(f"setup: PATH cannot hold {ROOT}; move it to a path without '{os.pathsep}'")
     TOOLCHAIN.mkdir(exist_ok=True)
     with (TOOLCHAIN / "lock").open("w") as lock:
         try:
@@ -164,16 +202,17 @@ def main() -> None:
             fcntl.flock(lock, fcntl.LOCK_EX)
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
         is_development = arguments.development or DEVELOPMENT.exists()
-        python, is_new = ensure_packages(arguments.python or None, is_development)
-        put_sources_on_path(python)
-        compiling = compile_common_imports(python, is_development) if is_new else []
-        toolchain = [str(python), str(ROOT / "scripts" / "_toolchain" / "toolchain.py")]
-        status = subprocess.run(toolchain + ["--development"] * is_development, cwd=ROOT).returncode
-        for process in compiling:
-            process.wait()
-        if status != 0:
-            sys.exit(1)
+        if not is_current(is_development):
+            set_up(arguments.python or None, is_development)
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        say("interrupted; run the same command again to finish")
+        sys.exit(130)
+    except PermissionError as error:
+        sys.exit(f"setup: you may not write {error.filename}; use a clone of your own")
+    except OSError as error:
+        sys.exit(f"setup: {error}")

@@ -22,6 +22,8 @@ import pytest
 )
 def test_main__invalid_amount__is_a_usage_error(monkeypatch, capsys, arguments, message):
     monkeypatch.setattr(sys, "argv", ["client", *arguments])
+    # runpy warns if another test has imported the module.
+    monkeypatch.delitem(sys.modules, "rackstream.client.__main__", raising=False)
 
     with pytest.raises(SystemExit) as ended:
         runpy.run_module("rackstream.client", run_name="__main__")

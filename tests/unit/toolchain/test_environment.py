@@ -73,15 +73,43 @@ def test_version_of__this_interpreter__its_version():
     assert environment.version_of(sys.executable) == sys.version_info[:2]
 
 
-def test_is_usable__made_at_another_place__not(tmp_path, monkeypatch):
-    monkeypatch.setattr(environment, "VENV", tmp_path / ".venv")
-    (tmp_path / ".venv").mkdir()
-    python = interpreter(tmp_path / ".venv" / "bin", "python", "3 12")
-    pip = tmp_path / ".venv" / "bin" / "pip"
-    pip.write_text("#!/somewhere/else/.venv/bin/python\n")
-    assert not environment.is_usable(python)
-    pip.write_text(f"#!{python}\n")
-    assert environment.is_usable(python)
+@pytest.fixture
+def checkout(tmp_path, monkeypatch):
+    root = tmp_path / "Zoë's Projects"
+    venv.create(root / ".venv", with_pip=False, symlinks=True)
+    (root / ".venv/bin/pip").touch()
+    (root / "package-lock.json").touch()
+    monkeypatch.setattr(environment, "ROOT", root)
+    monkeypatch.setattr(environment, "VENV", root / ".venv")
+    monkeypatch.setattr(environment, "STAMP", root / "stamp")
+    monkeypatch.setattr(environment, "UNFINISHED", root / "installing")
+    return root
+
+
+def test_is_usable__made_at_another_place__not(checkout, monkeypatch):
+    assert environment.is_usable(checkout / ".venv/bin/python")
+    moved = checkout.rename(checkout.with_name("moved"))
+    monkeypatch.setattr(environment, "VENV", moved / ".venv")
+    assert not environment.is_usable(moved / ".venv/bin/python")
+
+
+def test_is_usable__installation_was_interrupted__not(checkout, monkeypatch):
+    monkeypatch.setattr(environment.packages, "install", lambda *_: sys.exit(130))
+    with pytest.raises(SystemExit):
+        environment.ensure_packages(None, is_development=False)
+    assert not environment.is_usable(checkout / ".venv/bin/python")
+
+
+def test_is_current__another_tool_changed_packages__only_additions_are_accepted(checkout):
+    (packages,) = checkout.glob(".venv/lib/*/site-packages")
+    (packages / "fastapi-1.dist-info").mkdir()
+    stamp = [environment.inputs_digest(is_development=False), *environment.installed_paths()]
+    environment.STAMP.write_text("\n".join(stamp))
+    (packages / "jupyter-1.dist-info").mkdir()
+    assert environment.is_current(is_development=False)
+    assert not environment.is_current(is_development=True)
+    (packages / "fastapi-1.dist-info").rename(packages / "fastapi-2.dist-info")
+    assert not environment.is_current(is_development=False)
 
 
 def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_alone(

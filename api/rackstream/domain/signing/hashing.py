@@ -1,7 +1,7 @@
 """keccak256 and the hashing of Merkle leaves.
 
 It uses safe-pysha3, a C extension: hashing a sample takes about 1 µs, a sixth of the time that
-eth_hash's default backend needs.
+eth_hash's default backend needs. It has wheels only for Linux, so other systems use PyCryptodome.
 """
 
 from __future__ import annotations
@@ -9,12 +9,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from sha3 import keccak_256 as _keccak_256  # type: ignore[import-untyped]
-
 from rackstream.types import Digest
 
-new_keccak: Callable[[bytes], Any] = _keccak_256
+
+def _implementation() -> Callable[[bytes], Any]:
+    try:
+        from sha3 import keccak_256  # type: ignore[import-untyped]
+    except ImportError:
+        from Crypto.Hash import keccak
+
+        return lambda data: keccak.new(data=data, digest_bits=256)
+    return keccak_256  # type: ignore[no-any-return]
+
+
+new_keccak = _implementation()
 """Creates a hash object directly, for hot loops in which a wrapper call would matter."""
+
+_digest_of = type(new_keccak(b"")).digest
 
 
 def keccak256(data: bytes) -> Digest:
@@ -24,7 +35,7 @@ def keccak256(data: bytes) -> Digest:
 
 def keccak256_each(messages: Iterable[bytes]) -> Iterator[Digest]:
     """Hash each message with keccak256. The loop runs in C, without Python's call overhead."""
-    return map(_keccak_256.digest, map(_keccak_256, messages))
+    return map(_digest_of, map(new_keccak, messages))
 
 
 def hash_leaf(encoded: bytes) -> Digest:

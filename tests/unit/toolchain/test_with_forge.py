@@ -1,0 +1,22 @@
+"""The last line of `make test` never hides a failure of forge."""
+
+import pytest
+
+from tests.support.with_forge import forge_counts
+
+TOTALS = "Ran 2 test suites in 1s (2s CPU time): 7 tests passed, {} failed, 0 skipped"
+
+
+@pytest.mark.parametrize(
+    ("output", "status", "expected"),
+    [
+        (TOTALS.format(0), 0, (7, 0)),
+        (TOTALS.format(3), 1, (7, 3)),
+        (TOTALS.format(0), -9, (7, 1)),
+        ("Error: Compiler run failed", 1, (0, 1)),
+        ("No tests found in project!", 0, (0, 1)),
+    ],
+)
+def test_forge_counts__each_ending__passed_and_failed(output, status, expected):
+    counts = forge_counts(output, status)
+    assert (counts["passed"], counts["failed"]) == expected
