@@ -92,175 +92,213 @@ class Gateway:
         self._settings = settings
         self._deployment = deployment
         self._clock = clock
-        chain_id = deployment.chain_id
         self.address = signer.address
-        self.metrics = Metrics()
-        self.recent_answers = RecentAnswers()
         self.fleet = fleet
+        self.metrics = Metrics()
+        self._is_shared = settings.peer_url is not None
+        self._owned = set() if self._is_shared else set(range(LEAD + 1))
+        self._trace_lock = asyncio.Lock()
+        self._answers: dict[str, bool] = {}
+        self._is_started = False
+        # Each part uses only the parts before it.
+        self._assemble_chain()
+        self._assemble_stores(database_url)
+        self._assemble_runtime(signer)
+        self._assemble_billing()
+        self._assemble_inference()
+        self._assemble_group(signer)
+        self._assemble_vouchers()
+        self._assemble_x402(signer)
+        self._assemble_payment_methods(signer)
+
+    def _assemble_chain(self) -> None:
+        """Create the node's client, the contracts and their signing domains."""
+        deployment = self._deployment
         self._client = client = ChainClient.for_deployment(
-            deployment, *settings.rpc_urls, is_following=True
+            deployment, *self._settings.rpc_urls, is_following=True
         )
-        self._payments = payments = InferencePayments(
-            client, deployment.address_of("InferencePayments")
+        self._payments = InferencePayments(client, deployment.address_of("InferencePayments"))
+        self._stablecoin = Stablecoin(client, deployment.stablecoin_address())
+        self._settler = X402Settler(client, deployment.address_of("X402Settler"))
+        self._models = ModelRegistry(client, deployment.address_of("ModelRegistry"))
+        self._contract_accounts = ContractAccounts(client)
+        self._gateway_domain = gateway_domain(deployment.chain_id, self._payments.address)
+        self.terms = Terms(
+            chain_id=deployment.chain_id,
+            gateway=self.address,
+            payments=self._payments.address,
+            stablecoin=deployment.stablecoin_address(),
+            domain=payments_domain(deployment.chain_id, self._payments.address),
         )
-        is_shared = settings.peer_url is not None
-        self._database = database = Database(database_url, is_shared=is_shared)
+
+    def _assemble_stores(self, database_url: str) -> None:
+        self._database = database = Database(database_url, is_shared=self._is_shared)
         self._processes = ProcessStore(database)
-        self._owned = owned = set() if is_shared else set(range(LEAD + 1))
-        self.metrics.partitions.set_function(lambda: len(owned - {LEAD}))
-        self.metrics.leading.set_function(lambda: LEAD in owned)
-        self.journal_store = JournalStore(database, owned)
+        self.journal_store = JournalStore(database, self._owned)
         self.collections = CollectionStore(database)
         self.customer_receipts = CustomerReceipts(database)
         self.spending = DailySpending(database)
         self.published_batches = PublishedBatchStore(database, self.address)
+        self._exact_payments = ExactPaymentStore(database)
+        self._refunds = RefundStore(database)
+
+    def _assemble_runtime(self, signer: Signer) -> None:
+        self._runtime = Runtime(
+            self._settings,
+            LocalSigner(signer),
+            self._client,
+            self._database,
+            self._clock,
+            self.metrics,
+            plan=lambda: planned_day(self._settings.collect_s),
+            turn=self._processes.sending if self._is_shared else nullcontext,
+        )
+
+    def _assemble_billing(self) -> None:
+        """Create the parts that track what payers have and owe."""
+        self.recent_answers = RecentAnswers()
         self.accounts = Accounts(
-            client=client,
-            payments=payments,
+            client=self._client,
+            payments=self._payments,
             store=self.journal_store,
             gateway=self.address,
-            confirmations=settings.depth,
-            credit_usd6=settings.credit_usd6,
-            lock_above_usd6=settings.lock_above_usd6 or MAX_USD6,
-            owns=lambda payer: partition_of(payer) in owned,
+            confirmations=self._settings.depth,
+            credit_usd6=self._settings.credit_usd6,
+            lock_above_usd6=self._settings.lock_above_usd6 or MAX_USD6,
+            owns=lambda payer: partition_of(payer) in self._owned,
         )
         self._journal = Journal(self.journal_store, self.accounts.reload)
+        self._minimum_amounts = MinimumAmounts(
+            GasCost(self._client, self._settings.coin_price_usd),
+            self._settings.fixed_collect_least_usd6,
+            self._settings.x402_least_usd6,
+        )
+
+    def _assemble_inference(self) -> None:
+        """Create the parts that watch the fleet and send requests to it."""
         self._upstreams = Upstreams(
-            connect_seconds=settings.connect_s,
-            first_byte_seconds=settings.first_byte_s,
-            idle_seconds=settings.idle_s,
+            connect_seconds=self._settings.connect_s,
+            first_byte_seconds=self._settings.first_byte_s,
+            idle_seconds=self._settings.idle_s,
         )
-        self.model_info = ModelInfo(fleet, self._upstreams)
-        domain = payments_domain(chain_id, payments.address)
-        self._gateway_domain = gateway_domain(chain_id, payments.address)
-        self._contract_accounts = ContractAccounts(client)
-        self.terms = Terms(
-            chain_id,
-            self.address,
-            payments.address,
-            deployment.stablecoin_address(),
-            domain,
+        self.model_info = ModelInfo(self.fleet, self._upstreams)
+        self._slots = Slots(self._settings.queue_length, self._settings.queue_s)
+        self.metrics.waiting.set_function(lambda: self._slots.waiting)
+        self._fleet_watcher = FleetWatcher(self._settings.fleet, self._gateway_domain, self._adopt)
+        self._cluster_monitor = ClusterMonitor(
+            self.fleet, self._client, self._deployment, self._clock
         )
-        self._fleet_watcher = FleetWatcher(settings.fleet, self._gateway_domain, self._adopt)
-        slots = Slots(settings.queue_length, settings.queue_s)
-        self.metrics.waiting.set_function(lambda: slots.waiting)
-        reports = Reports(self._processes, fleet, slots, self.accounts, clock)
+        self._lease_monitor = LeaseMonitor(self.fleet, self._client, self._deployment)
+        self.serving = PaidInference(
+            fleet=self.fleet,
+            upstreams=self._upstreams,
+            slots=self._slots,
+            journal=self._journal,
+            clock=self._clock,
+            gateway=self.address,
+            metrics=self.metrics,
+            model_info=self.model_info,
+            default_max_tokens=self._settings.fixed_max_tokens,
+        )
+
+    def _assemble_group(self, signer: Signer) -> None:
+        """Create the parts that share the work with the gateway's other processes."""
+        self.metrics.partitions.set_function(lambda: len(self._owned - {LEAD}))
+        self.metrics.leading.set_function(lambda: LEAD in self._owned)
+        self._reports = Reports(
+            store=self._processes,
+            fleet=self.fleet,
+            slots=self._slots,
+            accounts=self.accounts,
+            clock=self._clock,
+        )
         self.membership: Membership | None = None
-        if settings.peer_url is not None:
+        if self._settings.peer_url is not None:
             self.membership = Membership(
-                url=settings.peer_url,
+                url=self._settings.peer_url,
                 store=self._processes,
                 peers=Peers(signer),
-                reports=reports,
-                owned=owned,
+                reports=self._reports,
+                owned=self._owned,
                 recover=self._recover,
                 unfinished=self._unfinished_payers,
                 remembered=self.recent_answers.payers,
                 forget=self.accounts.forget_others,
             )
-        self.serving = PaidInference(
-            fleet=fleet,
-            upstreams=self._upstreams,
-            slots=slots,
-            journal=self._journal,
-            clock=clock,
-            gateway=self.address,
-            metrics=self.metrics,
-            model_info=self.model_info,
-            default_max_tokens=settings.fixed_max_tokens,
-        )
-        self._minimum_amounts = MinimumAmounts(
-            GasCost(client, settings.coin_price_usd),
-            settings.fixed_collect_least_usd6,
-            settings.x402_least_usd6,
-        )
-        self._runtime = Runtime(
-            settings,
-            LocalSigner(signer),
-            client,
-            database,
-            clock,
-            self.metrics,
-            plan=lambda: planned_day(settings.collect_s),
-            turn=self._processes.sending if is_shared else nullcontext,
-        )
-        sender = self._runtime.sender
+
+    def _assemble_vouchers(self) -> None:
+        """Create the parts that lock funds and collect vouchers on chain."""
         self._channel_locks = ChannelLocks(
-            client=client,
-            payments=payments,
+            client=self._client,
+            payments=self._payments,
             accounts=self.accounts,
-            sender=sender,
+            sender=self._runtime.sender,
             gateway=self.address,
         )
+        self._collector = Collector(
+            client=self._client,
+            payments=self._payments,
+            accounts=self._reports if self._is_shared else self.accounts,
+            store=self.collections,
+            sender=self._runtime.sender,
+            gateway=self.address,
+            clock=self._clock,
+            metrics=self.metrics,
+            confirmations=self._settings.depth,
+            interval_seconds=self._settings.collect_s,
+            longest_wait_seconds=self._settings.collect_within_s,
+            minimum_amounts=self._minimum_amounts,
+            credit_usd6=self._settings.credit_usd6,
+        )
+
+    def _assemble_x402(self, signer: Signer) -> None:
+        """Create the parts that settle and refund x402 payments. The start enables the scheme."""
+        self._reservations = PaymentReservations(self._exact_payments, self.journal_store)
+        self._batch_settler = BatchSettler(
+            client=self._client,
+            stablecoin=self._stablecoin,
+            settler=self._settler,
+            store=self._exact_payments,
+            reservations=self._reservations,
+            sender=self._runtime.sender,
+            gateway=self.address,
+            clock=self._clock,
+            confirmations=self._settings.depth,
+        )
+        self._external_settlements = ExternalSettlements(
+            client=self._client,
+            stablecoin=self._stablecoin,
+            settler=self._settler,
+            confirmations=self._settings.depth,
+        )
+        self._refund_sender = RefundSender(
+            client=self._client,
+            stablecoin=self._stablecoin,
+            payments=self._payments,
+            signer=signer,
+            store=self._refunds,
+            sender=self._runtime.sender,
+            clock=self._clock,
+            metrics=self.metrics,
+            confirmations=self._settings.depth,
+            day_usd6=self._settings.refund_day_usd6,
+        )
+        self._facilitator: Facilitator | None = None
+
+    def _assemble_payment_methods(self, signer: Signer) -> None:
         self.payment_methods = PaymentMethods(
             terms=self.terms,
             accounts=self.accounts,
             receipt_writer=ReceiptWriter(
                 signer=signer,
                 gateway_domain=self._gateway_domain,
-                payments_domain=domain,
+                payments_domain=self.terms.domain,
                 journal=self._journal,
-                clock=clock,
+                clock=self._clock,
             ),
             locks=self._channel_locks,
             minimum_amounts=self._minimum_amounts,
         )
-        self._collector = Collector(
-            client=client,
-            payments=payments,
-            accounts=reports if is_shared else self.accounts,
-            store=self.collections,
-            sender=sender,
-            gateway=self.address,
-            clock=clock,
-            metrics=self.metrics,
-            confirmations=settings.depth,
-            interval_seconds=settings.collect_s,
-            longest_wait_seconds=settings.collect_within_s,
-            minimum_amounts=self._minimum_amounts,
-            credit_usd6=settings.credit_usd6,
-        )
-        self._exact_payments = ExactPaymentStore(database)
-        self._stablecoin = Stablecoin(client, self.terms.stablecoin)
-        self._settler = X402Settler(client, deployment.address_of("X402Settler"))
-        self._models = ModelRegistry(client, deployment.address_of("ModelRegistry"))
-        self._reservations = PaymentReservations(self._exact_payments, self.journal_store)
-        self._batch_settler = BatchSettler(
-            client=client,
-            stablecoin=self._stablecoin,
-            settler=self._settler,
-            store=self._exact_payments,
-            reservations=self._reservations,
-            sender=sender,
-            gateway=self.address,
-            clock=clock,
-            confirmations=settings.depth,
-        )
-        self._external_settlements = ExternalSettlements(
-            client=client,
-            stablecoin=self._stablecoin,
-            settler=self._settler,
-            confirmations=settings.depth,
-        )
-        self._refunds = RefundStore(database)
-        self._refund_sender = RefundSender(
-            client=client,
-            stablecoin=self._stablecoin,
-            payments=payments,
-            signer=signer,
-            store=self._refunds,
-            sender=sender,
-            clock=clock,
-            metrics=self.metrics,
-            confirmations=settings.depth,
-            day_usd6=settings.refund_day_usd6,
-        )
-        self._facilitator: Facilitator | None = None
-        self._cluster_monitor = ClusterMonitor(fleet, client, deployment, clock)
-        self._lease_monitor = LeaseMonitor(fleet, client, deployment)
-        self._trace_lock = asyncio.Lock()
-        self._answers: dict[str, bool] = {}
-        self._is_started = False
 
     async def run(self) -> None:
         """Run until cancelled. Raises the same errors as `Runtime.run`."""
