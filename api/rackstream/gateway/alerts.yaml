@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: A gateway runs but cannot work
           runbook: api/rackstream/gateway/README.md#rackstreamgatewaynotready
+      - alert: RackstreamModelServerDown
+        expr: rackstream_gateway_server_up == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: A model server is dead or frozen, and earns nothing
+          runbook: api/rackstream/gateway/README.md#rackstreammodelserverdown
       - alert: RackstreamChargesNotCollected
         expr: min_over_time(rackstream_gateway_uncollected_usd6[1d]) > 10000000 and increase(rackstream_gateway_collected_usd6_total[1d]) == 0
         labels: {severity: ticket}

@@ -33,6 +33,7 @@ from rackstream.gateway.billing.request_payment import ReceiptWriter
 from rackstream.gateway.group.membership import Membership
 from rackstream.gateway.group.peers import Peers
 from rackstream.gateway.group.reports import Reports
+from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.cluster_monitor import (
     ClusterMonitor,
     require_registered,
@@ -43,8 +44,10 @@ from rackstream.gateway.inference.fleet_watcher import FleetWatcher
 from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.paid_request import PaidInference
+from rackstream.gateway.inference.router import Router
+from rackstream.gateway.inference.server_monitor import ServerMonitor
 from rackstream.gateway.inference.slots import Slots
-from rackstream.gateway.inference.upstream import Upstreams
+from rackstream.gateway.inference.upstream import ServerState, Upstreams
 from rackstream.gateway.metrics import Metrics
 from rackstream.gateway.payment_methods import PaymentMethods, Terms
 from rackstream.gateway.vouchers.accounts import Accounts
@@ -98,14 +101,13 @@ class Gateway:
         self._is_shared = settings.peer_url is not None
         self._owned = set() if self._is_shared else set(range(LEAD + 1))
         self._trace_lock = asyncio.Lock()
-        self._answers: dict[str, bool] = {}
         self._is_started = False
         # Each part uses only the parts before it.
         self._assemble_chain()
         self._assemble_stores(database_url)
         self._assemble_runtime(signer)
         self._assemble_billing()
-        self._assemble_inference()
+        self._assemble_inference(signer)
         self._assemble_group(signer)
         self._assemble_vouchers()
         self._assemble_x402(signer)
@@ -174,7 +176,7 @@ class Gateway:
             self._settings.x402_least_usd6,
         )
 
-    def _assemble_inference(self) -> None:
+    def _assemble_inference(self, signer: Signer) -> None:
         """Create the parts that watch the fleet and send requests to it."""
         self._upstreams = Upstreams(
             connect_seconds=self._settings.connect_s,
@@ -182,17 +184,30 @@ class Gateway:
             idle_seconds=self._settings.idle_s,
         )
         self.model_info = ModelInfo(self.fleet, self._upstreams)
-        self._slots = Slots(self._settings.queue_length, self._settings.queue_s)
+        self._slots = Slots(
+            self._settings.queue_length,
+            self._settings.queue_s,
+            rejects=self._settings.when_full == "reject",
+        )
         self.metrics.waiting.set_function(lambda: self._slots.waiting)
         self._fleet_watcher = FleetWatcher(self._settings.fleet, self._gateway_domain, self._adopt)
         self._cluster_monitor = ClusterMonitor(
             self.fleet, self._client, self._deployment, self._clock
         )
         self._lease_monitor = LeaseMonitor(self.fleet, self._client, self._deployment)
+        self._server_monitor = ServerMonitor(
+            fleet=self.fleet,
+            upstreams=self._upstreams,
+            slots=self._slots,
+            model_info=self.model_info,
+            first_byte_seconds=self._settings.first_byte_s,
+        )
         self.serving = PaidInference(
             fleet=self.fleet,
             upstreams=self._upstreams,
             slots=self._slots,
+            router=Router(),
+            salts=CacheSalts(signer),
             journal=self._journal,
             clock=self._clock,
             gateway=self.address,
@@ -308,6 +323,7 @@ class Gateway:
             "standings": self._cluster_monitor.run,
             "leases": lambda: self._lease_monitor.run(self._clock),
             "models": self.model_info.run,
+            "servers": self._server_monitor.run,
             "fleet": self._fleet_watcher.run,
             **self._leading_loops(),
             "sales": self._watch_sales,
@@ -343,6 +359,7 @@ class Gateway:
     def metrics_text(self) -> bytes:
         with suppress(Unavailable):
             self.metrics.locked(*self.accounts.lock_totals(self.now()))
+        self.metrics.servers(self._server_monitor.hosts())
         return self.metrics.text()
 
     def require_started(self) -> None:
@@ -422,22 +439,18 @@ class Gateway:
         found = await self._runtime.failures()
         if self._journal.failure is not None:
             found.setdefault("database", self._journal.failure.message)
+        servers = self.fleet.by_server
         if not any(health.is_live for health in self.fleet.health.values()):
             found["fleet"] = "no cluster is live"
-        elif self._answers and not any(self._answers.values()):
-            found["servers"] = f"no model server answers: {', '.join(self._answers)}"
+        elif servers and all(server.state is ServerState.DOWN for server in servers):
+            hosts = dict.fromkeys(server.host for server in servers)
+            found["servers"] = f"no model server answers: {', '.join(hosts)}"
         return found
 
     async def _watch_sales(self) -> None:
-        """Export metrics that show which model servers answer and how much is uncollected."""
+        """Export the amount that is not collected yet."""
         while True:
             await asyncio.sleep(_SALES_SECONDS)
-            servers = [
-                server for cluster in self.fleet.clusters for server in self.fleet.servers(cluster)
-            ]
-            answers = await asyncio.gather(*map(self._upstreams.is_answering, servers))
-            self._answers = {server.host: up for server, up in zip(servers, answers, strict=True)}
-            self.metrics.servers(self._answers)
             is_leading = LEAD in self._owned
             self.metrics.uncollected.set(await self.collections.due_usd6() if is_leading else 0)
 

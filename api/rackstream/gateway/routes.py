@@ -58,7 +58,7 @@ def _paid_body(endpoint: Endpoint) -> dict[str, Any]:
 
 
 def _paid(endpoint: Endpoint) -> dict[str, Any]:
-    responses = _ANSWERS | problems(400, 401, 402, 404, 413, 422, 502, 503)
+    responses = _ANSWERS | problems(400, 401, 402, 404, 413, 422, 429, 502, 503)
     return {"responses": responses, "openapi_extra": _paid_body(endpoint)}
 
 
@@ -150,7 +150,8 @@ async def get_models(request: Request) -> dict[str, Any]:
     the load, between the floor and the ceiling of the operator's signed quote. `kind` is chat or
     embedding. `contextLength` is the shortest context among the model's servers. Both fields are
     null until a server reports them. If the model's owner has signed a statement, `reportedWeights`
-    is the digest of the weights that the cluster's server says it runs.
+    is the digest of the weights that the cluster's server says it runs. `gateway` is the account
+    for which session keys are authorised.
 
     An API key is optional. If one is sent, it is checked, because clients test their keys here.
     """
@@ -158,7 +159,8 @@ async def get_models(request: Request) -> dict[str, Any]:
     if key := api_key_of(request.headers):
         with suppress(Unavailable, ChainError):
             (await _channel(request, key.payer, key.signer.address)).require_api_key()
-    return {"object": "list", "data": [_model(gateway, model) for model in gateway.fleet.models]}
+    models = [_model(gateway, model) for model in gateway.fleet.models]
+    return {"object": "list", "data": models, "gateway": gateway.address}
 
 
 _ModelName = Annotated[

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any, Final, Self
+from typing import Annotated, Any, Final, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 from pydantic_settings import NoDecode
@@ -105,6 +105,10 @@ class GatewaySettings(BookkeepingSettings):
 
     idle_s: float = Field(60.0, gt=0, le=3_600)
     """Timeout between two parts of a model server's answer, in seconds."""
+
+    when_full: Literal["queue", "reject"] = "queue"
+    """What happens to a paid request while all its servers are full. `queue`: it waits. `reject`:
+    it gets status 429 at once, so that a router such as OpenRouter can try another provider."""
 
     queue_length: int = Field(256, ge=0, le=10_000)
     """The maximum number of paid requests that may wait for a model server. 0 disables the

@@ -142,8 +142,7 @@ def test_answer__first_server_fails__comes_from_the_next_and_is_charged_once(mix
     customer = mixed.customer(("errs", "dies").index(word), 5 * USD)
     before = odd.asked
     for _ in range(6):
-        # The recent latencies decide which server is first, so the odd one is tried sooner or
-        # later.
+        # The servers take turns, so the odd one is tried sooner or later.
         answer = post(mixed, customer, word, seed=1)
         assert answer.status_code == 200, answer.text
         if odd.asked > before:

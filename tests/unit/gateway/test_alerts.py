@@ -18,7 +18,9 @@ GATEWAY = Path(__file__).resolve().parents[3] / "api" / "rackstream" / "gateway"
 @pytest.mark.parametrize("rule", GROUP["rules"], ids=lambda rule: rule["alert"])
 def test_alert__each__uses_exported_metrics_and_is_in_the_runbook(rule):
     promql.parse(rule["expr"])
-    exported = set(re.findall(r"^(rackstream_\w+)", Metrics().text().decode(), re.MULTILINE))
+    metrics = Metrics()
+    metrics.servers({"server": True})
+    exported = set(re.findall(r"^(rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
     assert set(re.findall(r"rackstream_\w+", rule["expr"])) <= exported
     anchor = rule["alert"].lower()
     assert rule["annotations"]["runbook"] == f"api/rackstream/gateway/README.md#{anchor}"

@@ -42,6 +42,7 @@ class GatewayDouble:
     def __init__(self) -> None:
         self.error: Exception = UpstreamUnavailable("no server")
         self.asked = 0
+        self.address = "0x" + "1" * 40
         self.membership = None
         self.fleet = fleet(served_model("here"), served_model("there", model="meta-llama/Llama-3"))
         self.metrics = Metrics()

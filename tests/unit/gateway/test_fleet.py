@@ -1,4 +1,4 @@
-"""The order of servers: first by recent failures, then by price, load and latency."""
+"""The order of servers: first by recent failures, then by price and load."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from rackstream.errors import ConfigurationError, NotFound, UpstreamUnavailable
 from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.fleet import Choice, ClusterHealth, Fleet, ServedModel, load_fleet
-from rackstream.gateway.inference.upstream import Upstream
+from rackstream.gateway.inference.upstream import ServerState, Upstream
 from rackstream.types import Address, ClusterId
 from tests.unit.domain.test_model_statement import SIGNED
 
@@ -60,7 +60,7 @@ async def now() -> float:
 
 def test_choices__cheaper_but_busier__comes_first():
     cheap, dear = served_model("cheap", FIRST, CHEAP), served_model("dear", SECOND, DEAR)
-    cheap.upstream.in_flight, cheap.upstream.latency_ms = 9, 5_000
+    cheap.upstream.in_flight = 9
     assert order(fleet(dear, cheap)) == ["cheap", "dear"]
 
 
@@ -92,11 +92,13 @@ def test_choices__price_has_risen__names_the_lowest_of_the_last_minutes(monkeypa
     assert asyncio.run(prices()) == [(150, 150), (120, 120), (180, 120), (190, 120), (190, 190)]
 
 
-def test_choices__same_price__prefers_free_slots_then_latency():
-    full, quick, slow = served_model("full"), served_model("quick"), served_model("slow")
-    full.upstream.in_flight, full.upstream.latency_ms = 3, 1
-    quick.upstream.latency_ms, slow.upstream.latency_ms = 10, 20
-    assert order(fleet(full, slow, quick)) == ["quick", "slow", "full"]
+def test_choices__servers_down__come_last_unless_their_whole_cluster_is():
+    down = served_model("down")
+    alone = served_model("alone", SECOND)
+    down.upstream.state = alone.upstream.state = ServerState.DOWN
+    assert order(fleet(down, alone, served_model("up"))) == ["up", "down"]
+    with pytest.raises(UpstreamUnavailable):
+        order(fleet(down, alone))
 
 
 def test_choices__failed_recently__comes_last_for_a_while():
@@ -129,7 +131,7 @@ def test_choices__not_live_leased_or_expired_quote__are_left_out():
     assert order(others, 5) == ["live", "late"]
     assert order(others, 10) == ["live"]
     live.upstream.in_flight = live.upstream.slots
-    assert order(others, 5) == ["late"]
+    assert order(others, 5) == ["late", "live"]
     assert order(others, 10) == ["live"]
     live.upstream.is_leased = True
     with pytest.raises(UpstreamUnavailable):

@@ -140,7 +140,7 @@ async def learned(
         try:
             yield info, served, asked
         finally:
-            assert (upstream.failures, upstream.latency_ms) == (0, 0)
+            assert (upstream.failures, upstream.active_at) == (0, 0)
             running.cancel()
             with suppress(asyncio.CancelledError):
                 await running

@@ -1,72 +1,110 @@
-"""Which servers are avoided after an answer that never came."""
+"""What a paid request sends to the servers, and what their refusals become."""
 
 from __future__ import annotations
 
 import asyncio
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
-from rackstream.domain.payments.prices import Price, Quote, SignedQuote
-from rackstream.errors import ClientDisconnected, UpstreamFault
-from rackstream.gateway.inference import connection
-from rackstream.gateway.inference.fleet import Choice, ServedModel
-from rackstream.gateway.inference.model_info import ModelInfo
-from rackstream.gateway.inference.paid_request import PaidInference
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import (
+    ClientDisconnected,
+    Malformed,
+    Overloaded,
+    UpstreamFault,
+    UpstreamUnavailable,
+)
+from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
-from rackstream.gateway.inference.slots import Slots
-from rackstream.gateway.inference.upstream import Upstream
-from rackstream.types import Address, ClusterId, Signature
-
-PRICE = Price(1, 1)
-
-
-class Payment:
-    cluster_id = payer = None
-    held_usd6 = 10**6
-
-    async def prepare(self, _: object) -> None:
-        pass
-
-    def release(self) -> None:
-        pass
-
-
-class Hanging:
-    """Model servers that accept requests and never answer."""
-
-    async def post(self, *_: object, **__: object) -> None:
-        await asyncio.Event().wait()
+from tests.support.simulated_fleet import Payment, Server, SimulatedGateway, simulated
 
 
 @pytest.mark.parametrize(
     ("patience_seconds", "error", "failures"),
-    [(60.0, UpstreamFault, 1), (0.01, ClientDisconnected, 0)],
+    [(700, UpstreamFault, 1), (1, ClientDisconnected, 0)],
 )
+@simulated
 async def test_serve__no_answer__server_has_failed_unless_the_client_left(
-    monkeypatch, patience_seconds, error, failures
+    patience_seconds, error, failures
 ):
-    monkeypatch.setattr(connection, "MAX_ANSWER_SECONDS", 0.1)
-    quote = Quote(ClusterId(1), "m", PRICE, PRICE, 0, 2**40 - 1)
-    signed = SignedQuote(quote, Address("0x" + "1" * 40), Signature(bytes(65)))
-    served = ServedModel(signed, Upstream("http://server", 10), "own", None)
-    parts: Any = {
-        "fleet": None, "journal": SimpleNamespace(require_working=lambda: None), "clock": None,
-        "metrics": None, "model_info": ModelInfo(None, None), "upstreams": Hanging(),
-        "slots": Slots(0, 1),
-    }  # fmt: skip
-    serving = PaidInference(**parts, gateway=signed.operator, default_max_tokens=None)
-    request = InferenceRequest.parse(Endpoint.COMPLETIONS, b'{"model": "m", "prompt": "hi"}')
-    payment: Any = Payment()
+    serving = (await SimulatedGateway.start(Server())).serving
+    body = b'{"model": "m", "messages": [{"role": "user", "content": "hi"}], "max_tokens": 900}'
+    request = InferenceRequest.parse(Endpoint.CHAT, body)
+    choices = serving.choices(request, ())
 
     with pytest.raises(error):
-        await serving.serve(
-            request,
-            [Choice(served, PRICE, PRICE)],
-            payment,
-            lambda: asyncio.sleep(patience_seconds),
-        )
+        await serving.serve(request, choices, Payment(), lambda: asyncio.sleep(patience_seconds))
 
-    assert served.upstream.failures == failures
-    assert served.upstream.in_flight == 0
+    (server,) = serving.fleet.by_server
+    assert (server.failures, server.in_flight) == (failures, 0)
+
+
+@pytest.mark.parametrize("endpoint", [Endpoint.CHAT, Endpoint.MESSAGES, Endpoint.RESPONSES])
+@simulated
+async def test_serve__payers_and_their_salts__get_separate_caches(endpoint):
+    salts = []
+    server = Server(refusal=lambda question: salts.append(question.get("cache_salt")))
+    gateway = await SimulatedGateway.start(server)
+
+    async def sent(payer, salt):
+        await gateway.ask(
+            Payment(payer), endpoint, input="Hello", max_output_tokens=1, cache_salt=salt
+        )
+        return salts[-1]
+
+    first = await sent("a", None)
+    assert await sent("a", None) == first
+    others = [("b", None), ("b", first), ("a", "x"), ("b", "x"), ("a", "/" * 999), ("a", 7)]
+    found = {first, *[await sent(*other) for other in others]}
+    assert len(found) == 1 + len(others)
+    assert all(len(salt) == 64 and salt.isalnum() for salt in found)
+
+
+def test_cache_salts__processes__agree_only_with_the_same_key():
+    first, same, other = (CacheSalts(Signer(bytes([n]) * 32)).of("a", None) for n in (1, 1, 2))
+    assert first == same != other
+
+
+@simulated
+async def test_serve__server_refuses_salts__is_asked_without_one_each_time():
+    refusal = (400, "'cache_salt' is not supported")
+    server = Server(refusal=lambda question: refusal if "cache_salt" in question else None)
+    gateway = await SimulatedGateway.start(server)
+    await gateway.ask()
+    await gateway.ask()
+    assert ["cache_salt" in question for question in server.asked] == [True, False, True, False]
+
+
+@simulated
+async def test_serve__not_found__is_the_customer_s_mistake_only_for_the_wrong_kind():
+    server = Server()
+    gateway = await SimulatedGateway.start(server)
+    with pytest.raises(Malformed, match="this is a chat model"):
+        await gateway.ask(endpoint=Endpoint.EMBEDDINGS, input="Hello")
+    server.refusal = lambda _: (404, "the model is not loaded")
+    with pytest.raises(UpstreamUnavailable):
+        await gateway.ask()
+
+
+@simulated
+async def test_serve__full_and_rejecting__is_overloaded_but_an_outage_is_not():
+    server = Server(slots=1)
+    gateway = await SimulatedGateway.start(server, rejects=True)
+    first = gateway.ask()
+    with pytest.raises(Overloaded):
+        await gateway.ask()
+    await first
+    server.refusal = lambda _: (429, "full")
+    with pytest.raises(Overloaded):
+        await gateway.ask()
+    server.become("killed")
+    with pytest.raises(UpstreamUnavailable):
+        await gateway.ask()
+
+
+@simulated
+async def test_serve__burst__spreads_by_the_servers_slots():
+    servers = [Server(64), Server(64), Server(128)]
+    gateway = await SimulatedGateway.start(*servers)
+    await asyncio.gather(*(gateway.ask() for _ in range(144)))
+    assert [len(server.asked) for server in servers] == [36, 36, 72]

@@ -67,3 +67,14 @@ async def test_post__stream_waits_at_the_server__fails_only_if_that_is_silent(is
         with nullcontext() if is_active else pytest.raises(UpstreamUnavailable):
             (await upstreams.post(server, "/ask", b"{}", is_stream=True)).close()
     assert server.failures == (not is_active)
+
+
+def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
+    server = Upstream("http://server", 1)
+    pauses = []
+    for _ in range(2_000):
+        now = server.unavailable_until
+        server.failed(now)
+        server.failed(now)
+        pauses.append(server.unavailable_until - now)
+    assert pauses == [2, 4, 8, 16, 32] + [60] * 1_995

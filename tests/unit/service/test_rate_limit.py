@@ -84,9 +84,10 @@ async def test_rate_limit__too_many_unpaid_requests__are_rejected(shop, path):
     assert shop.refused == 1
 
 
-@pytest.mark.parametrize("path", ["/answer/200", "/answer/503"])
+@pytest.mark.parametrize("path", ["/answer/200", "/answer/429", "/answer/503"])
 async def test_rate_limit__paid_requests_and_server_errors__do_not_count(shop, path):
-    assert (await shop.ask(path, 3 * AT_ONCE)).status_code != 429
+    await shop.ask(path, 3 * AT_ONCE)
+    assert shop.refused == 0
     assert (await shop.ask("/answer/404")).status_code == 404
 
 

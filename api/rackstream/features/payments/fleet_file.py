@@ -11,10 +11,12 @@ from typing import Any, Final
 from rackstream.config_files import read_json
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import SignedQuote
-from rackstream.errors import Malformed, NotFound
+from rackstream.domain.signing.codec import parse_uint
+from rackstream.errors import Malformed, NotFound, OutOfRange
 from rackstream.redaction import host_of
 
 DEFAULT_SLOTS: Final = 64
+MAX_SLOTS: Final = 100_000
 
 _KEPT: Final = ("gpus", "apiKeyFile", "templateTokens")
 
@@ -24,6 +26,14 @@ def server_url(url: str) -> str:
     if not url.startswith(("http://", "https://")):
         raise Malformed("url", host_of(url), "a URL that begins with http:// or https://")
     return url.rstrip("/").removesuffix("/v1")
+
+
+def parse_slots(value: object) -> int:
+    """Parse the number of requests that a server serves at once. Raises InvalidInput."""
+    slots = parse_uint(value, "slots")
+    if not 1 <= slots <= MAX_SLOTS:
+        raise OutOfRange("slots", slots, 1, MAX_SLOTS)
+    return slots
 
 
 @dataclass(frozen=True)
@@ -82,6 +92,22 @@ def put_quote(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
 def read_quotes(fleet: Path) -> list[SignedQuote]:
     """Read the price quotes in a fleet file, if it exists. Raises InvalidInput."""
     return [SignedQuote.from_json(entry) for entry in _content(fleet)["quotes"]]
+
+
+def find_server(fleet: Path, url: str) -> Server | None:
+    """Read a server's entry in a fleet file; None if there is none. Raises InvalidInput."""
+    for entry in _content(fleet)["upstreams"]:
+        if _is_at(entry, url) and isinstance(entry.get("models"), dict):
+            return Server(
+                cluster_id=parse_uint(entry.get("clusterId"), "clusterId"),
+                url=url,
+                slots=parse_slots(entry.get("slots")),
+                models=entry["models"],
+                tokenizer=entry.get("tokenizer"),
+                gpus=tuple(entry.get("gpus", ())),
+                template_tokens=parse_uint(entry.get("templateTokens", 0), "templateTokens"),
+            )
+    return None
 
 
 def put_all(

@@ -12,13 +12,13 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
 `models` maps the name that customers use to the server's own name. `templateTokens` is the maximum
 number of tokens that the server adds to a prompt.
 
-A server gets no requests while one of its `gpus` is leased. A server without a free slot is chosen
-only if no other has one. The remaining servers are ranked by:
+A server gets no requests while one of its `gpus` is leased, or while it is not up
+(`server_monitor`). Servers with a free slot come first. They are ranked by:
 
 1. reliability: the server has not failed recently, and its cluster is reliable (`ClusterHealth`);
-2. the request's maximum cost, with a penalty of 2 % per 10 ms of round trip (at most 20 %);
-3. the share of the server's slots in use;
-4. the recent latency to the first byte.
+2. the request's maximum cost, with a penalty of 2 % per 10 ms of round trip (at most 20 %).
+
+`router` chooses among the best.
 """
 
 from __future__ import annotations
@@ -27,7 +27,6 @@ import asyncio
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -45,14 +44,13 @@ from rackstream.errors import (
     NotFound,
     UpstreamUnavailable,
 )
-from rackstream.features.payments.fleet_file import server_url
+from rackstream.features.payments.fleet_file import parse_slots, server_url
 from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens
-from rackstream.gateway.inference.upstream import Upstream
+from rackstream.gateway.inference.upstream import ServerState, Upstream
 from rackstream.types import UINT32_MAX, Address, ClusterId, GpuId
 
-MAX_SLOTS: Final = 100_000
 MAX_TEMPLATE_TOKENS: Final = 100_000
 
 OFFER_SECONDS: Final = 300.0
@@ -104,11 +102,33 @@ class ServedModel:
 
 
 class Choice(NamedTuple):
-    """A served model with its current price, and its lowest price in the last OFFER_SECONDS."""
+    """A served model with its current price, and its lowest price in the last OFFER_SECONDS.
+
+    `cost_usd6` is the request's maximum cost. `is_doubtful` means that the server has just failed,
+    or that its cluster is not reliable.
+    """
 
     served: ServedModel
     price: Price
     lowest_price: Price
+    cost_usd6: int = 0
+    is_doubtful: bool = False
+
+    def rank(self) -> tuple[bool, int, int]:
+        """Return a key that sorts the best choice first. Distance does not affect prices."""
+        distance_ms = self.served.upstream.round_trip_ms or 0
+        penalty_bps = min(distance_ms // _DISTANCE_STEP_MS * _DISTANCE_STEP_BPS, _MAX_DISTANCE_BPS)
+        return self.is_doubtful, self.cost_usd6 * (BPS + penalty_bps), distance_ms
+
+    def is_as_good_as(self, best: Choice) -> bool:
+        """Whether this choice is as reliable and cheap as the best one, and about as near."""
+        distance_ms = self.served.upstream.round_trip_ms or 0
+        best_ms = best.served.upstream.round_trip_ms or 0
+        return (
+            self.is_doubtful == best.is_doubtful
+            and self.cost_usd6 <= best.cost_usd6
+            and distance_ms <= best_ms + max(_DISTANCE_STEP_MS, best_ms // 4)
+        )
 
 
 class LowestLoad:
@@ -171,6 +191,8 @@ class Fleet:
             servers.setdefault(served.cluster_id, {})[id(served.upstream)] = served.upstream
             self._lowest_loads.setdefault(served.cluster_id, LowestLoad())
         self._by_cluster = {cluster_id: [*its.values()] for cluster_id, its in servers.items()}
+        self.by_server = {served.upstream: served for served in self._served()}
+        """Each server, with one of its models."""
 
     @property
     def clusters(self) -> list[ClusterId]:
@@ -198,7 +220,7 @@ class Fleet:
         taken = slots = 0
         for server in self._by_cluster[cluster_id]:
             if not server.is_leased:
-                taken += min(server.in_flight + server.elsewhere, server.slots)
+                taken += min(server.load, server.slots)
                 slots += server.slots
         return taken * BPS // slots if slots else BPS
 
@@ -206,11 +228,12 @@ class Fleet:
         self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
     ) -> list[Choice]:
         """List the servers for a request of at most `max_usage` tokens, best first. If `regions` is
-        given, list only servers of clusters in those regions.
+        given, list only servers of clusters in those regions. Servers that are full or down come
+        last, since the request may wait for them. A cluster without a working server is left out.
 
         Raises UnknownModel if the fleet has no quote for the model, and NotFound if no cluster in
-        the regions serves it. Raises UpstreamUnavailable if every server is leased, belongs to a
-        cluster that is not live, or lacks a valid quote.
+        the regions serves it. Raises UpstreamUnavailable if every server is down, is leased,
+        belongs to a cluster that is not live, or lacks a valid quote.
         """
         served_models = self._by_model.get(model)
         if served_models is None:
@@ -218,7 +241,8 @@ class Fleet:
         if regions:
             served_models = self._in_regions(served_models, regions)
         loop_time = asyncio.get_running_loop().time()
-        ranked: list[tuple[tuple[bool, int, int, int], Choice]] = []
+        found: list[Choice] = []
+        working: set[ClusterId] = set()
         # A cluster's servers share its quote and its load.
         prices: dict[ClusterId, tuple[Price, Price, int]] = {}
         for served in served_models:
@@ -236,18 +260,17 @@ class Fleet:
                 cost_usd6 = price.charge_up_usd6(max_usage.input, max_usage.output)
                 prices[cluster_id] = price, quote.price_at(lowest_bps), cost_usd6
             price, lowest_price, cost_usd6 = prices[cluster_id]
-            rank = (
-                server.has_recently_failed(loop_time) or not health.is_reliable,
-                cost_usd6 * (BPS + _distance_bps(server)),
-                (server.in_flight + server.elsewhere) * BPS // server.slots,
-                server.latency_ms,
+            is_doubtful = server.has_recently_failed(loop_time) or not health.is_reliable
+            found.append(
+                Choice(served, price, lowest_price, cost_usd6=cost_usd6, is_doubtful=is_doubtful)
             )
-            ranked.append((rank, Choice(served, price, lowest_price)))
-        if not ranked:
+            if server.state is not ServerState.DOWN:
+                working.add(cluster_id)
+        if not working:
             raise UpstreamUnavailable(f"no server for {model!r} is available now; try again later")
-        ranked.sort(key=itemgetter(0))
-        found = [choice for _, choice in ranked]
-        return [choice for choice in found if choice.served.upstream.has_room] or found
+        if len(working) < len(prices):
+            found = [choice for choice in found if choice.served.cluster_id in working]
+        return sorted(found, key=_order)
 
     def _in_regions(
         self, served_models: Sequence[ServedModel], regions: Sequence[str]
@@ -266,10 +289,14 @@ class Fleet:
         return [served for served in served_models if served.cluster_id in wanted]
 
 
-def _distance_bps(server: Upstream) -> int:
-    """Return the ranking penalty for a server's distance. The penalty does not affect prices."""
-    steps = (server.round_trip_ms or 0) // _DISTANCE_STEP_MS
-    return min(steps * _DISTANCE_STEP_BPS, _MAX_DISTANCE_BPS)
+def _order(choice: Choice) -> tuple[object, ...]:
+    server = choice.served.upstream
+    return (
+        not server.takes_requests,
+        not server.has_room,
+        choice.rank()[:2],
+        server.load / server.slots,
+    )
 
 
 def load_fleet(
@@ -329,9 +356,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     url, models = fields.get("url"), _object(fields.get("models"), "models")
     if not isinstance(url, str) or not url.startswith(("http://", "https://")):
         raise InvalidInput("an upstream's url must begin with http:// or https://")
-    slots = parse_uint(fields.get("slots"), "slots", MAX_SLOTS)
-    if slots == 0:
-        raise InvalidInput("an upstream's slots must be at least 1")
+    slots = parse_slots(fields.get("slots"))
     tokenizer = fields.get("tokenizer")
     if tokenizer is not None and str(tokenizer) not in TOKENIZERS:
         raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; use one of {sorted(TOKENIZERS)}")

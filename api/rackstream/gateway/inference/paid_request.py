@@ -1,7 +1,7 @@
 """Serves one paid request, from reserving its cost to issuing its receipt.
 
 1. Enough money is reserved to pay the most expensive server that might get the request.
-2. The servers are tried in the fleet's order until one begins a successful answer. Until then
+2. The servers are tried in the router's order until one begins a successful answer. Until then
    nothing is charged. If all servers are full, the request waits for a slot (`slots`).
 3. For a non-streamed answer, the tokens are counted, the payment is settled if it needs that, and
    the charge is recorded. Only then is the answer sent.
@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple
@@ -22,7 +23,7 @@ from pydantic_core import to_json
 
 from rackstream.clock import Clock
 from rackstream.domain.payments.receipts import Receipt
-from rackstream.errors import RackstreamError, UpstreamUnavailable
+from rackstream.errors import Malformed, UpstreamUnavailable
 from rackstream.features.payments.model_servers import Kind, Software, probe
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.journal import Journal
@@ -30,14 +31,23 @@ from rackstream.gateway.billing.request_payment import RequestPayment
 from rackstream.gateway.inference import ollama
 from rackstream.gateway.inference.answer_length import SHORT_ANSWER_TOKENS, AnswerLength
 from rackstream.gateway.inference.answers import context_error, parse_answer, require_dimensions
+from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.connection import WhileConnected
 from rackstream.gateway.inference.fleet import Choice, Fleet, ServedModel
 from rackstream.gateway.inference.metering import Meter
 from rackstream.gateway.inference.model_info import ModelInfo
-from rackstream.gateway.inference.request import Endpoint, InferenceRequest
+from rackstream.gateway.inference.request import CACHE_SALT, Endpoint, InferenceRequest
+from rackstream.gateway.inference.router import Router, checksums_of
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.streamed_answer import StreamedAnswer, charged
-from rackstream.gateway.inference.upstream import UpstreamAnswered, Upstreams
+from rackstream.gateway.inference.upstream import (
+    Answer,
+    ServerState,
+    Upstream,
+    UpstreamAnswered,
+    UpstreamRefused,
+    Upstreams,
+)
 from rackstream.gateway.metrics import Metrics
 from rackstream.types import Address, ClusterId, Digest
 
@@ -66,6 +76,8 @@ class PaidInference:
     fleet: Fleet
     upstreams: Upstreams
     slots: Slots
+    router: Router
+    salts: CacheSalts
     journal: Journal
     clock: Clock
     gateway: Address
@@ -184,49 +196,89 @@ class PaidInference:
         payment: RequestPayment,
         is_too_late: Callable[[], bool],
     ) -> WholeAnswer | StreamedAnswer:
-        failure: RackstreamError | None = None
-        left = [
-            choice for choice in choices if payment.cluster_id in (None, choice.served.cluster_id)
-        ]
-        while left:
-            server = await self.slots.take(
-                [choice.served.upstream for choice in left], payment.payer
-            )
-            choice = left.pop(
-                next(i for i, choice in enumerate(left) if choice.served.upstream is server)
-            )
+        left = self._candidates(request, choices, payment)
+        salt = self.salts.of(payment.payer, request.client_salt)
+        prompt = checksums_of(request, salt) if len(left) > 1 else None
+        busy: list[Upstream] = []
+
+        def is_movable() -> bool:
+            return any(server.takes_requests for server in left)
+
+        while any(server.state is not ServerState.DOWN for server in left):
+            chosen = self.router.choose(left.values(), prompt)
+            server = await self.slots.take([chosen] if chosen else [*left], payment.payer)
+            self.router.remember(server, prompt)
+            choice = left.pop(server)
             begun = None
             try:
-                begun = await self._begin_at(request, choice, payment)
+                begun = await self._begin_at(
+                    request, choice, payment, salt=salt, is_movable=is_movable
+                )
                 return begun
             except asyncio.CancelledError:
                 if is_too_late():
                     # The server may hang, so others are tried first.
-                    choice.served.upstream.failed(asyncio.get_running_loop().time())
+                    server.failed(asyncio.get_running_loop().time())
                 raise
             except UpstreamUnavailable as error:
-                failure = error
+                if isinstance(error, UpstreamRefused):
+                    if error.is_busy:
+                        busy.append(server)
+                    elif error.is_not_found:
+                        self._require_kind(request, choices)
                 self.metrics.failed_over.labels(str(choice.served.cluster_id)).inc()
-                _log.warning(
-                    "upstream failed", upstream=choice.served.upstream.host, reason=error.message
-                )
+                _log.warning("upstream failed", upstream=server.host, reason=error.message)
             finally:
                 if not isinstance(begun, StreamedAnswer):
                     self.slots.release(server)
-        try:
-            # The log has the server and the reason.
-            raise UpstreamUnavailable(
-                f"no server for {request.model!r} could answer; try again later"
-            ) from failure
-        finally:
-            # Break the cycle between this frame and the traceback, to free the request at once.
-            failure = None
+        if busy:
+            self.slots.reject_if_configured(busy)
+        # The log has the servers and the reasons.
+        raise UpstreamUnavailable(f"no server for {request.model!r} could answer; try again later")
+
+    def _candidates(
+        self, request: InferenceRequest, choices: list[Choice], payment: RequestPayment
+    ) -> dict[Upstream, Choice]:
+        """Select the servers that the payment can pay, and whose context fits the prompt if any
+        does."""
+        if payment.cluster_id is not None:
+            choices = [
+                choice for choice in choices if choice.served.cluster_id == payment.cluster_id
+            ]
+        if tokens := request.counted_input:
+            context_of = self.model_info.context_tokens
+            fitting = [
+                choice for choice in choices if tokens <= (context_of(choice.served) or tokens)
+            ]
+            choices = fitting or choices
+        return {choice.served.upstream: choice for choice in choices}
+
+    def _require_kind(self, request: InferenceRequest, choices: list[Choice]) -> None:
+        """Raise Malformed if the model is known to be of the wrong kind for the request.
+
+        This explains a 404. It is not checked earlier, because some servers serve both kinds.
+        """
+        reports = (self.model_info.report(choice.served) for choice in choices)
+        kinds = {report.kind for report in reports if report and report.kind}
+        if request.endpoint is Endpoint.EMBEDDINGS:
+            if kinds == {Kind.CHAT}:
+                raise Malformed("model", request.model, "an embedding model; this is a chat model")
+        elif kinds == {Kind.EMBEDDING}:
+            raise Malformed("model", request.model, "a chat model; this is an embedding model")
 
     async def _begin_at(
-        self, request: InferenceRequest, choice: Choice, payment: RequestPayment
+        self,
+        request: InferenceRequest,
+        choice: Choice,
+        payment: RequestPayment,
+        *,
+        salt: str,
+        is_movable: Callable[[], bool],
     ) -> WholeAnswer | StreamedAnswer:
         served = choice.served
-        await self.model_info.require_fitting(served, request)
+        if self.model_info.runs(served, Software.OLLAMA):
+            async with served.upstream.interruptible(is_movable):
+                await self.model_info.require_fitting(served, request)
         length = self._length(request, served)
         price = choice.price
         if length.cost(request, price, price).least_usd6 > payment.held_usd6:
@@ -236,14 +288,15 @@ class PaidInference:
         max_usage = request.max_usage(tokens)
         work = served.quote.work
         await payment.prepare(work)
-        path, question = self._question(request, served, length, tokens)
-        answer = await self.upstreams.post(
-            served.upstream,
-            path,
-            question,
-            is_stream=request.is_stream,
-            probe=partial(self._probe, request, served),
-        )
+        question = partial(self._question, request, served, length=length, tokens=tokens)
+        async with served.upstream.interruptible(is_movable):
+            try:
+                answer, body = await self._post(request, served, *question(salt=salt))
+            except UpstreamAnswered as error:
+                if CACHE_SALT not in error.message:
+                    raise
+                # Most servers without salts ignore the field, but some refuse it.
+                answer, body = await self._post(request, served, *question(salt=None))
         try:
             meter = Meter(
                 request.prompt,
@@ -280,13 +333,10 @@ class PaidInference:
                     count_input=partial(self.model_info.count_paid_input, served, request),
                     free_slot=partial(self.slots.release, served.upstream),
                 )  # fmt: skip
-            body = await answer.body()
         except BaseException:
             answer.close()
             raise
         # Checked before the payment is settled: an invalid answer is not charged.
-        if path == ollama.EMBED_PATH:
-            body = ollama.embeddings(request, body)
         if request.endpoint is Endpoint.EMBEDDINGS and request.fields.get("dimensions"):
             require_dimensions(parse_answer(body), request.fields["dimensions"])
         meter.take_answer(body)
@@ -302,8 +352,33 @@ class PaidInference:
             meter.is_overclaimed(),
         )
 
+    async def _post(
+        self, request: InferenceRequest, served: ServedModel, path: str, question: bytes
+    ) -> tuple[Answer, bytes]:
+        """Send a request. Return the answer, with its body unless it is a stream."""
+        answer = await self.upstreams.post(
+            served.upstream,
+            path,
+            question,
+            is_stream=request.is_stream,
+            probe=partial(self._probe, request, served),
+        )
+        if request.is_stream:
+            return answer, b""
+        with closing(answer):
+            body = await answer.body()
+        if path == ollama.EMBED_PATH:
+            body = ollama.embeddings(request, body)
+        return answer, body
+
     def _question(
-        self, request: InferenceRequest, served: ServedModel, length: AnswerLength, tokens: int
+        self,
+        request: InferenceRequest,
+        served: ServedModel,
+        *,
+        length: AnswerLength,
+        tokens: int,
+        salt: str | None,
     ) -> tuple[str, bytes]:
         """Build the path and body for the model server, limiting the answer to `tokens` tokens."""
         info, model = self.model_info, served.upstream_model
@@ -316,7 +391,7 @@ class PaidInference:
         )
         is_counted = served.count is not None
         return request.endpoint, request.for_upstream(
-            model, max_tokens=limit, is_counted=is_counted
+            model, max_tokens=limit, is_counted=is_counted, salt=salt
         )
 
     def _probe(self, request: InferenceRequest, served: ServedModel) -> tuple[str, bytes]:

@@ -39,6 +39,8 @@ MAX_ANSWERS: Final = 64
 MAX_MESSAGES: Final = 4_096
 """The maximum number of messages in a chat, or of texts in an embeddings request."""
 
+CACHE_SALT: Final = "cache_salt"
+
 _MAX_LOGPROBS: Final = 20
 
 _TEXT_PARTS: Final = frozenset({"text", "refusal"})
@@ -134,6 +136,7 @@ class InferenceRequest:
         is_message: Whether the original request was made to Anthropic's Messages API.
         template_tokens: An allowance for servers whose chat template adds more tokens than usual.
         ignored_tools: The types of the request's tools that are not passed on to the model.
+        client_salt: The client's own `cache_salt`, if any.
         max_input: The most input tokens that the request can use.
     """
 
@@ -151,6 +154,7 @@ class InferenceRequest:
     is_message: bool = False
     template_tokens: int = 0
     ignored_tools: Sequence[str] = ()
+    client_salt: object = field(default=None, repr=False)
     max_input: int = field(init=False)
 
     def __post_init__(self) -> None:
@@ -165,6 +169,7 @@ class InferenceRequest:
         if not isinstance(fields, dict):
             raise Malformed("body", body[:100], "an object")
         _require_priced(fields)
+        client_salt = fields.get(CACHE_SALT)
         response, is_message = None, endpoint is Endpoint.MESSAGES
         ignored: Sequence[str] = ()
         if endpoint is Endpoint.RESPONSES:
@@ -218,6 +223,7 @@ class InferenceRequest:
             response,
             is_message=is_message,
             ignored_tools=ignored,
+            client_salt=client_salt,
         )
 
     @property
@@ -241,12 +247,14 @@ class InferenceRequest:
         """The most tokens that the request can use, if each answer has at most `output_tokens`."""
         return Usage(self.max_input, output_tokens * self.answers)
 
-    def for_upstream(self, model: str, *, max_tokens: int | None, is_counted: bool) -> bytes:
+    def for_upstream(
+        self, model: str, *, max_tokens: int | None, is_counted: bool, salt: str | None = None
+    ) -> bytes:
         """Build the body for the model server. `model` is that server's own name for the model.
 
         `max_tokens` is the output limit that was paid for; None sends no limit. `is_counted` means
         that the gateway counts tokens itself. If not, the server is asked for usage in every stream
-        event.
+        event. `salt` names the prefix cache that the server may use.
         """
         # Some servers reject null and empty values, options for tools without tools, or the default
         # response format, `text`.
@@ -269,6 +277,8 @@ class InferenceRequest:
             fields["stream_options"] = {"include_usage": True}
             if not is_counted:
                 fields["stream_options"]["continuous_usage_stats"] = True
+        if salt is not None:
+            fields[CACHE_SALT] = salt
         return to_json(fields)
 
 

@@ -12,8 +12,8 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rackstream.errors import UpstreamUnavailable
-from rackstream.gateway.inference.upstream import Upstream
+from rackstream.errors import Overloaded, UpstreamUnavailable
+from rackstream.gateway.inference.upstream import ServerState, Upstream
 from rackstream.types import Address
 
 
@@ -28,7 +28,9 @@ class _Waiter:
 class Slots:
     """Allocates the model servers' request slots. Only this class changes `Upstream.in_flight`."""
 
-    def __init__(self, max_waiting: int, max_seconds: float) -> None:
+    def __init__(self, max_waiting: int, max_seconds: float, *, rejects: bool = False) -> None:
+        """With `rejects`, no request waits."""
+        self._rejects = rejects
         self._max_waiting = max_waiting
         self._max_seconds = max_seconds
         # The payer whose turn is next comes first.
@@ -38,12 +40,16 @@ class Slots:
     async def take(self, servers: Sequence[Upstream], payer: Address) -> Upstream:
         """Take the first free slot of `servers`, or wait for one. Call `release` afterwards.
 
-        Raises UpstreamUnavailable if the queue is full, or if no slot becomes free in time.
+        Raises UpstreamUnavailable if the queue is full, if no slot becomes free in time, or if all
+        servers are down. Raises Overloaded instead of waiting, if requests are rejected.
         """
         for server in servers:
             if server.has_room:
                 server.in_flight += 1
                 return server
+        if _are_down(servers):
+            raise _unavailable(servers)
+        self.reject_if_configured(servers)
         self._make_room(payer)
         waiter = _Waiter(servers, asyncio.get_running_loop().create_future())
         self._queues.setdefault(payer, deque()).append(waiter)
@@ -58,8 +64,23 @@ class Slots:
             if not waiter.slot.done():
                 self._end(payer, waiter, None)
         if (given := waiter.slot.result()) is None:
-            raise _busy()
+            raise _unavailable(servers)
         return given
+
+    def reject_if_configured(self, busy: Sequence[Upstream]) -> None:
+        """Raise Overloaded if the operator wants busy servers to cause status 429."""
+        if self._rejects:
+            load = sum(server.load for server in busy)
+            raise Overloaded("requests for this model's servers", load + 1, load)
+
+    def reconsider(self, server: Upstream) -> None:
+        """Follow a server's state: use its free slots, or drop the requests with no server left."""
+        self._hand_out(server)
+        if server.state is ServerState.DOWN:
+            for payer, queue in list(self._queues.items()):
+                for waiter in list(queue):
+                    if _are_down(waiter.servers):
+                        self._end(payer, waiter, None)
 
     def release(self, server: Upstream) -> None:
         """Free a slot, and give it to the next request that is waiting for this server."""
@@ -86,7 +107,7 @@ class Slots:
     def _next(self, server: Upstream) -> tuple[Address, _Waiter] | None:
         for payer, queue in self._queues.items():
             for waiter in queue:
-                if any(wanted is server for wanted in waiter.servers):
+                if server in waiter.servers:
                     return payer, waiter
         return None
 
@@ -104,6 +125,16 @@ class Slots:
             del self._queues[payer]
         self.waiting -= 1
         waiter.slot.set_result(server)
+
+
+def _are_down(servers: Sequence[Upstream]) -> bool:
+    return all(server.state is ServerState.DOWN for server in servers)
+
+
+def _unavailable(servers: Sequence[Upstream]) -> UpstreamUnavailable:
+    if _are_down(servers):
+        return UpstreamUnavailable("no server for this model could answer; try again later")
+    return _busy()
 
 
 def _busy() -> UpstreamUnavailable:

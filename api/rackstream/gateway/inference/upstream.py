@@ -12,9 +12,11 @@ succeeds and the original fails again, the original counts as invalid.
 from __future__ import annotations
 
 import asyncio
+import errno
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from enum import Enum, StrEnum, auto
 from typing import Any, Final
 
 from pydantic_core import from_json
@@ -27,7 +29,7 @@ from rackstream.gateway.inference.answers import (
     request_error,
     suspected_error,
 )
-from rackstream.http_client import ConnectionPool, Origin, Response
+from rackstream.http_client import ConnectionPool, NotConnected, Origin, Response
 from rackstream.redaction import host_of
 from rackstream.types import GpuId
 
@@ -45,19 +47,37 @@ _BUSY: Final = frozenset({429, 503})
 # The server works, but does not have the model (any more).
 _NO_MODEL: Final = 404
 
+# The server, or the proxy in front of it, reports that it does not work.
+_FAILING: Final = frozenset({500, 502, 503, 504})
+
+# Nothing came back from the server's machine.
+_UNREACHABLE: Final = frozenset({errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN})
+
 # Uvicorn, and so vLLM, closes connections after five idle seconds. A request sent at that moment
 # would be lost, so the gateway closes them first.
 _IDLE_CONNECTION_SECONDS: Final = 4.0
 
 _PROBE_SECONDS: Final = 30.0
-_ANSWER_SECONDS: Final = 5.0
 
 _MIN_RETRY_SECONDS: Final = 2.0
 _MAX_RETRY_SECONDS: Final = 60.0
+_MAX_DOUBLINGS: Final = 5
 
-# The newest answer has a weight of 1/8 in the latency, as in TCP's smoothed round-trip time (RFC
-# 6298).
-_LATENCY_SHARE: Final = 8
+
+class ServerState(StrEnum):
+    """Only a server that is up gets new requests. Requests may queue for a stalled server."""
+
+    UP = auto()
+    STALLED = auto()
+    DOWN = auto()
+
+
+class Reply(Enum):
+    """How a server reacted to a health check."""
+
+    ANSWERED = auto()
+    REFUSED = auto()
+    SILENT = auto()
 
 
 class UpstreamAnswered(RackstreamError):
@@ -73,22 +93,25 @@ class UpstreamAnswered(RackstreamError):
         self.body = error.body
 
 
-class _Refused(UpstreamUnavailable):
+class UpstreamRefused(UpstreamUnavailable):
     """A model server's error response. `suspected` is set if the request may have caused it."""
 
     def __init__(self, status: int, body: bytes) -> None:
         super().__init__(f"the model's server reported an error ({status})")
         self.status = status
         self.suspected = suspected_error(status, body)
+        self.is_busy = status in _BUSY
+        self.is_not_found = status == _NO_MODEL
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Upstream:
     """One model server and its current state.
 
     `slots` is how many requests the server can serve at once. `gpu_ids` is empty if its GPUs are
     unknown. `active_at` is when it last sent output, on the event loop's clock. `round_trip_ms`
     estimates the network latency: it is the fastest response time of a query without inference.
+    `last_turn` orders the servers by when they last got a request.
     """
 
     url: str
@@ -100,11 +123,13 @@ class Upstream:
     # The requests of the gateway's other processes, and the slots that this one leaves to them.
     elsewhere: int = 0
     ceded: int = 0
-    latency_ms: int = 0
+    last_turn: int = 0
     round_trip_ms: int | None = None
     failures: int = 0
     unavailable_until: float = 0.0
     active_at: float = 0.0
+    state: ServerState = ServerState.UP
+    _waits: dict[asyncio.Timeout, Callable[[], bool]] = field(default_factory=dict, repr=False)
 
     @property
     def host(self) -> str:
@@ -112,33 +137,61 @@ class Upstream:
         return host_of(self.url)
 
     @property
+    def load(self) -> int:
+        """The server's requests from all of the gateway's processes."""
+        return self.in_flight + self.elsewhere
+
+    @property
+    def takes_requests(self) -> bool:
+        return self.state is ServerState.UP and not self.is_leased
+
+    @property
     def has_room(self) -> bool:
-        """Whether the server has a free slot and is not leased."""
-        return self.in_flight + self.ceded < self.slots and not self.is_leased
+        """Whether the server takes requests and has a free slot."""
+        return self.in_flight + self.ceded < self.slots and self.takes_requests
 
     def has_recently_failed(self, now: float) -> bool:
         """Whether the server is in its backoff period after a failure."""
         return now < self.unavailable_until
 
     def failed(self, now: float) -> None:
-        self.failures += 1
-        pause = min(_MIN_RETRY_SECONDS * 2 ** (self.failures - 1), _MAX_RETRY_SECONDS)
-        self.unavailable_until = now + pause
+        """Avoid the server for a growing time. Requests that fail together count as one."""
+        if not self.has_recently_failed(now):
+            pause = _MIN_RETRY_SECONDS * 2 ** min(self.failures, _MAX_DOUBLINGS)
+            self.unavailable_until = now + min(pause, _MAX_RETRY_SECONDS)
+            self.failures += 1
 
     def refused(self, status: int, now: float) -> None:
         """Avoid the server after an error response: briefly if it is busy, and for a growing time
         after other errors. A 404 is ignored."""
         if status in _BUSY:
             self.unavailable_until = max(self.unavailable_until, now + _MIN_RETRY_SECONDS)
-        elif status != _NO_MODEL and now >= self.unavailable_until:
-            # Requests that fail together count as one failure.
+        elif status != _NO_MODEL:
             self.failed(now)
 
-    def answered(self, milliseconds: int) -> None:
-        """Record a successful request, and the milliseconds until its first byte arrived."""
-        self.failures, self.unavailable_until = 0, 0.0
-        previous = self.latency_ms or milliseconds
-        self.latency_ms = previous + (milliseconds - previous) // _LATENCY_SHARE
+    def forget_failures(self) -> None:
+        self.failures = 0
+        self.unavailable_until = 0.0
+
+    @asynccontextmanager
+    async def interruptible(self, is_movable: Callable[[], bool]) -> AsyncIterator[None]:
+        """Let `interrupt` end a wait for this server with UpstreamUnavailable. `is_movable` tells
+        whether another server could take the request."""
+        wait = asyncio.timeout(None)
+        try:
+            async with wait:
+                self._waits[wait] = is_movable
+                yield
+        except TimeoutError:
+            raise UpstreamUnavailable(f"{self.host} has stopped answering") from None
+        finally:
+            del self._waits[wait]
+
+    def interrupt(self, *, only_movable: bool) -> None:
+        """End the waits for this server, or only those whose requests another server could take."""
+        for wait, is_movable in self._waits.items():
+            if not wait.expired() and (not only_movable or is_movable()):
+                wait.reschedule(0)
 
 
 class Answer:
@@ -226,7 +279,7 @@ class Answer:
         if status is None:
             return
         error = _refusal(status, data)
-        if isinstance(error, _Refused):
+        if isinstance(error, UpstreamRefused):
             self._upstream.refused(status, asyncio.get_running_loop().time())
         raise error
 
@@ -263,28 +316,27 @@ class Upstreams:
             UpstreamFault: The stream's first event is invalid.
         """
         clock = asyncio.get_running_loop()
-        started = clock.time()
         try:
             try:
                 answer = await self._begin(upstream, path, body, is_stream)
-            except _Refused as error:
+            except UpstreamRefused as error:
                 if not (error.suspected and probe and await self._answers(upstream, *probe())):
                     raise
                 answer = await self._repeat(upstream, path, body, is_stream)
-        except _Refused as error:
+        except UpstreamRefused as error:
             upstream.refused(error.status, clock.time())
-            raise UpstreamUnavailable(f"{upstream.host} answered {error.status}") from None
+            raise
         except (TimeoutError, ConnectionError) as error:
             upstream.failed(clock.time())
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
         upstream.active_at = clock.time()
-        upstream.answered(round((upstream.active_at - started) * 1_000))
+        upstream.forget_failures()
         return answer
 
     async def _repeat(self, upstream: Upstream, path: str, body: bytes, is_stream: bool) -> Answer:
         try:
             return await self._begin(upstream, path, body, is_stream)
-        except _Refused as error:
+        except UpstreamRefused as error:
             if error.suspected is None:
                 raise
             raise UpstreamAnswered(error.suspected) from None
@@ -325,32 +377,47 @@ class Upstreams:
 
         Raises UpstreamUnavailable if the server cannot be reached or its response is too large.
         """
-        body, clock = bytearray(), asyncio.get_running_loop()
-        started = clock.time()
         try:
-            with await self._send(upstream, path, question) as response:
-                milliseconds = round((clock.time() - started) * 1_000)
-                if upstream.round_trip_ms is None or milliseconds < upstream.round_trip_ms:
-                    upstream.round_trip_ms = milliseconds
-                while part := await response.read():
-                    body += part
-                    if len(body) > _MAX_INFORMATION_BYTES:
-                        raise UpstreamUnavailable(f"{upstream.host}: the answer is too large")
-                try:
-                    return response.status, from_json(body)
-                except ValueError:
-                    return response.status, None
+            return await self._ask(upstream, path, question)
         except (TimeoutError, ConnectionError) as error:
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
 
-    async def is_answering(self, upstream: Upstream) -> bool:
-        """Whether a server has just sent output, or answers a request for its models in time."""
-        if asyncio.get_running_loop().time() < upstream.active_at + _ANSWER_SECONDS:
-            return True
-        with suppress(UpstreamUnavailable, TimeoutError):
-            async with asyncio.timeout(_ANSWER_SECONDS):
-                return (await self.ask(upstream, "/v1/models"))[0] < 500
-        return False
+    async def _ask(
+        self, upstream: Upstream, path: str, question: bytes | None
+    ) -> tuple[int, object]:
+        clock = asyncio.get_running_loop()
+        started = clock.time()
+        with await self._send(upstream, path, question) as response:
+            milliseconds = round((clock.time() - started) * 1_000)
+            if upstream.round_trip_ms is None or milliseconds < upstream.round_trip_ms:
+                upstream.round_trip_ms = milliseconds
+            body = bytearray()
+            while part := await response.read():
+                body += part
+                if len(body) > _MAX_INFORMATION_BYTES:
+                    raise UpstreamUnavailable(f"{upstream.host}: the answer is too large")
+        try:
+            return response.status, from_json(body)
+        except ValueError:
+            return response.status, None
+
+    async def check(
+        self, upstream: Upstream, path: str, question: bytes | None, *, seconds: float
+    ) -> Reply:
+        """Query a server as `ask` does. It is silent if it sends nothing, for any request, for
+        `seconds`, or if its machine cannot be reached."""
+        try:
+            async with _while_active(upstream, seconds):
+                status, _ = await self._ask(upstream, path, question)
+        except TimeoutError:
+            return Reply.SILENT
+        except NotConnected as error:
+            cause = error.__cause__
+            is_lost = isinstance(cause, TimeoutError) or getattr(cause, "errno", 0) in _UNREACHABLE
+            return Reply.SILENT if is_lost else Reply.REFUSED
+        except (ConnectionError, UpstreamUnavailable):
+            return Reply.REFUSED
+        return Reply.REFUSED if status in _FAILING else Reply.ANSWERED
 
     async def close(self) -> None:
         while self._pools:
@@ -368,9 +435,9 @@ class Upstreams:
         return pool.request("GET" if body is None else "POST", path, headers.items(), body or b"")
 
 
-def _refusal(status: int, body: bytes) -> UpstreamAnswered | _Refused:
+def _refusal(status: int, body: bytes) -> UpstreamAnswered | UpstreamRefused:
     error = request_error(status, body)
-    return _Refused(status, body) if error is None else UpstreamAnswered(error)
+    return UpstreamRefused(status, body) if error is None else UpstreamAnswered(error)
 
 
 @asynccontextmanager

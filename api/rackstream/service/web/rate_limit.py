@@ -76,8 +76,8 @@ class Allowance:
 
 
 class RateLimit:
-    """Middleware that answers 429 to clients with too many unpaid requests. It counts 4xx
-    responses, and requests marked by `mark_unpaid`."""
+    """Middleware that answers 429 to clients with too many unpaid requests. It counts the
+    clients' mistakes, and requests marked by `mark_unpaid`."""
 
     def __init__(
         self,
@@ -117,8 +117,13 @@ class RateLimit:
         finally:
             if is_paid:
                 self._allowance.give_back(address)
-            elif 400 <= status < 500 or scope.get(_UNPAID):
+            elif _is_mistake(status) or scope.get(_UNPAID):
                 self._allowance.use(address)
+
+
+def _is_mistake(status: int) -> bool:
+    """Whether a status blames the client. A 429 from the application means that it is full."""
+    return 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS
 
 
 def _too_many_requests(scope: Scope, error: RateLimited) -> ASGIApp:

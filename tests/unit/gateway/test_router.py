@@ -1,0 +1,91 @@
+"""Load spreads over equal servers, and conversations stay on theirs."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+
+from rackstream.gateway.inference import router
+from rackstream.gateway.inference.fleet import Choice
+from rackstream.gateway.inference.request import Endpoint, InferenceRequest
+from tests.unit.gateway.test_fleet import CHEAP, served_model
+
+SYSTEM = "You answer questions about racks. " * 400
+
+
+class Routing:
+    def __init__(self, round_trips_ms=(0, 0, 0, 0)):
+        self.router = router.Router()
+        self.choices = [Choice(served_model("s"), CHEAP, CHEAP, 100) for _ in round_trips_ms]
+        self.servers = [choice.served.upstream for choice in self.choices]
+        for server, milliseconds in zip(self.servers, round_trips_ms, strict=True):
+            server.round_trip_ms = milliseconds
+
+    def send(self, *texts, endpoint=Endpoint.CHAT, salt=""):
+        """Return the number of the server that gets the prompt."""
+        messages = [
+            {"role": ("user", "assistant")[n % 2], "content": text} for n, text in enumerate(texts)
+        ]
+        prompts = {
+            Endpoint.RESPONSES: {"input": messages},
+            Endpoint.COMPLETIONS: {"prompt": "\n".join(texts)},
+        }
+        body = {"model": "m"} | prompts.get(endpoint, {"messages": messages, "max_tokens": 1})
+        request = InferenceRequest.parse(endpoint, json.dumps(body).encode())
+        prompt = router.checksums_of(request, salt)
+        server = self.router.choose(self.choices, prompt)
+        self.router.remember(server, prompt)
+        return self.servers.index(server)
+
+
+@pytest.mark.parametrize(
+    ("round_trips_ms", "expected"),
+    [((9, 10), [6, 6]), ((0, 1, 0), [4, 4, 4]), ((40, 9, 11), [0, 6, 6]), ((150, 165), [6, 6])],
+)
+def test_choose__idle_servers__the_near_ones_take_turns(round_trips_ms, expected):
+    routing = Routing(round_trips_ms)
+    counts = Counter(routing.send("Hello") for _ in range(12))
+    assert [counts[number] for number in range(len(expected))] == expected
+
+
+@pytest.mark.parametrize("endpoint", sorted({*Endpoint} - {Endpoint.EMBEDDINGS}))
+@pytest.mark.parametrize("shared", [(), (SYSTEM, "An example answer")], ids=["bare", "shared"])
+def test_choose__conversations__spread_and_stay(endpoint, shared):
+    routing = Routing()
+    first = [routing.send(*shared, f"Rack {n}?", endpoint=endpoint) for n in range(8)]
+    assert first == [0, 1, 2, 3] * 2
+    for n in reversed(range(8)):
+        for turns in (["Yes", "Why?"], ["Yes", "How?"], ["Yes", "Why?", "So", "Thanks"]):
+            assert routing.send(*shared, f"Rack {n}?", *turns, endpoint=endpoint) == first[n]
+
+
+def test_choose__server_overloaded__conversation_moves_for_good():
+    routing = Routing()
+    home = routing.servers[routing.send("a")]
+    home.in_flight = 3
+    assert routing.send(*"abc") == 0
+    home.elsewhere = 4
+    assert routing.send(*"abcde") == 1
+    home.in_flight = home.elsewhere = 0
+    assert routing.send(*"abcdefg") == 1
+
+
+@pytest.mark.parametrize("change", [{"cost_usd6": 101}, {"is_doubtful": True}])
+def test_choose__server_is_no_longer_among_the_best__conversation_moves(change):
+    routing = Routing()
+    routing.send("a")
+    routing.choices[0] = routing.choices[0]._replace(**change)
+    assert routing.send(*"abc") == 1
+
+
+def test_choose__long_prompt_again__returns_only_within_its_cache():
+    routing = Routing()
+    assert [routing.send(SYSTEM, salt=salt) for salt in "aaba"] == [0, 0, 1, 0]
+
+
+def test_remember__too_many_prompts__forgets_the_oldest(monkeypatch):
+    monkeypatch.setattr(router, "MAX_PROMPTS", 2)
+    routing = Routing()
+    assert [routing.send(*texts) for texts in ("a", "b", "c", "axy", "cxy")] == [0, 1, 2, 3, 2]

@@ -1,0 +1,172 @@
+"""Servers die, freeze, fill up and return."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from random import Random
+
+import pytest
+
+from rackstream.errors import UpstreamUnavailable
+from tests.support.simulated_fleet import (
+    Payment,
+    Server,
+    SimulatedGateway,
+    now,
+    simulated,
+    skip_time,
+)
+from tests.unit.gateway.test_fleet import FIRST, SECOND
+
+
+@pytest.mark.parametrize(
+    ("condition", "is_known", "seconds"),
+    [
+        ("killed", True, 3),
+        ("loading", True, 3),
+        ("frozen", True, 15),
+        ("frozen", False, 15),
+        ("engine frozen", True, 135),
+    ],
+)
+@pytest.mark.parametrize("stream", [False, True])
+@simulated
+async def test_run__server_fails__its_request_moves_and_it_returns(
+    condition, is_known, seconds, stream
+):
+    bad = Server(is_known=is_known)
+    gateway = await SimulatedGateway.start(bad, Server())
+    bad.become(condition)
+    payment = Payment()
+
+    moved = asyncio.create_task(asyncio.wait_for(gateway.ask(payment, stream=stream), seconds))
+    await asyncio.sleep(15)
+    assert gateway.monitor.hosts() == {"s0": False, "s1": True}
+    await asyncio.gather(moved, *(gateway.ask() for _ in range(10)))
+    assert len(bad.asked) == len(payment.charges) == 1
+
+    bad.become("working")
+    await asyncio.sleep(4)
+    await gateway.ask()
+    assert len(bad.asked) == 2
+
+
+@pytest.mark.parametrize("slots", [1, 4])
+@pytest.mark.parametrize("condition", ["working", "draining"])
+@simulated
+async def test_run__long_answer__is_not_interrupted(slots, condition):
+    busy = Server(slots)
+    other = Server()
+    gateway = await SimulatedGateway.start(busy, other)
+    answer = gateway.ask(max_tokens=500)
+    await asyncio.sleep(1)
+    busy.become(condition)
+
+    await answer
+
+    assert other.asked == []
+    assert gateway.monitor.hosts()["s0"] is (condition == "working")
+
+
+@simulated
+async def test_run__only_server_is_unknown_and_silent_at_work__requests_wait():
+    server = Server(is_known=False)
+    gateway = await SimulatedGateway.start(server)
+    server.become("frozen")
+    first = gateway.ask()
+    await asyncio.sleep(60)
+    second = gateway.ask()
+    await asyncio.sleep(60)
+    assert gateway.slots.waiting == 1
+    server.become("working")
+    assert b"word" in await first
+    assert b"word" in await second
+
+
+@simulated
+async def test_run__cluster_of_bound_payments_freezes__they_fail_soon_and_free():
+    frozen = Server(slots=1)
+    other = Server(cluster_id=SECOND)
+    gateway = await SimulatedGateway.start(frozen, other)
+    frozen.become("frozen")
+    payments = [Payment(cluster_id=FIRST) for _ in range(3)]
+
+    async with asyncio.timeout(15):
+        errors = await asyncio.gather(*map(gateway.ask, payments), return_exceptions=True)
+
+    assert {type(error) for error in errors} == {UpstreamUnavailable}
+    assert not any(payment.charges or payment.held_usd6 for payment in payments)
+    assert other.asked == []
+
+
+@pytest.mark.parametrize("dead_seconds", [0, 20])
+@simulated
+async def test_run__one_server_dead_and_one_full__requests_wait(dead_seconds):
+    full = Server(slots=1)
+    dead = Server()
+    gateway = await SimulatedGateway.start(full, dead)
+    long = gateway.ask(max_tokens=100)
+    dead.become("killed")
+    await asyncio.sleep(dead_seconds + 0.1)
+
+    await asyncio.gather(long, *(gateway.ask() for _ in range(10)))
+
+    assert len(full.asked) == 11
+
+
+@simulated
+async def test_run__server_returns__takes_the_waiting_requests():
+    dead = Server(condition="killed")
+    gateway = await SimulatedGateway.start(Server(slots=1), dead)
+    long = gateway.ask(max_tokens=100)
+    await asyncio.sleep(15)
+    waiting = gateway.ask()
+    await asyncio.sleep(5)
+    dead.become("working")
+
+    await waiting
+
+    assert not long.done()
+
+
+@simulated
+async def test_run__a_week_of_random_faults__only_begun_answers_fail():
+    """Each hour has some minutes of traffic and faults. The clock skips the rest."""
+    random = Random(1)
+    servers = [Server(slots=2) for _ in range(4)]
+    gateway = await SimulatedGateway.start(*servers)
+    seen = Counter()
+    for _ in range(7 * 24):
+        end = now() + 3_600
+        spared, *others = random.sample(servers, len(servers))
+        spared.become("working")
+        await asyncio.sleep(4)
+        requests = []
+        for _ in range(5):
+            for _ in range(random.choice([1, 1, 2, 10])):
+                payment = Payment(payer=random.choice("abc"))
+                answer = gateway.ask(
+                    payment, max_tokens=random.randint(1, 6), stream=random.random() < 0.5
+                )
+                requests.append((payment, answer))
+            await asyncio.sleep(random.uniform(0, 10))
+            seen["queued"] += gateway.slots.waiting
+            victim = random.choice(others)
+            fault = random.choice(["killed", "frozen", "loading"])
+            victim.become(fault if victim.condition == "working" else "working")
+        for payment, answer in requests:
+            received = await answer
+            assert b"word" in received
+            assert (len(payment.charges), payment.held_usd6) == (1, 0)
+            seen["cut off" if b'"error"' in received else "whole"] += 1
+        await asyncio.sleep(15)
+        assert [*gateway.monitor.hosts().values()] == [
+            server.condition == "working" for server in servers
+        ]
+        assert not any(server.in_flight for server in gateway.fleet.by_server)
+        skip_time(end - now())
+
+    assert 10 < max(server.longest_fed_seconds for server in servers) <= 15
+    assert seen["queued"]
+    assert 0 < seen["cut off"] < seen["whole"] / 10
