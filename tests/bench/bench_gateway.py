@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from statistics import median
-from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -33,23 +32,12 @@ from tests.bench.gateway.speed import (
     measure_latency,
     measure_throughput,
 )
-from tests.support.database import Postgres
 from tests.support.reporting import GPU_SETS
 from tests.support.stage import make_stage
 
 SYNCS = 200
 
 PARTS = ("latency", "short", "direct", "long", "replay", "paying-out", "sharing")
-
-
-@pytest.fixture
-def postgres() -> Iterator[Postgres]:
-    """With durable commits, which the tests' own server does without."""
-    with (
-        TemporaryDirectory(prefix="rackstream-postgres-") as folder,
-        Postgres(Path(folder) / "data") as server,
-    ):
-        yield server
 
 
 @pytest.fixture
@@ -61,14 +49,14 @@ def parts(request: pytest.FixtureRequest) -> set[str]:
 
 @pytest.fixture
 def scene(
-    parts: set[str], postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory
+    parts: set[str], durable_postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Scene]:
     stage = make_stage(tmp_path_factory.mktemp("stage"), GPU_SETS)
     folder, has_litellm = (
         tmp_path_factory.mktemp("shop"),
         bool(parts & {"latency", "short", "long"}),
     )
-    with closing(Scene.open(stage, folder, postgres, has_litellm=has_litellm)) as scene:
+    with closing(Scene.open(stage, folder, durable_postgres, has_litellm=has_litellm)) as scene:
         if parts & {"latency", "long"}:
             scene.start_free_and_official()
         yield scene

@@ -1,8 +1,24 @@
-"""What can be asked of a bench on the command line."""
+"""What can be asked of a bench on the command line, and the fixtures that benches share."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
 import pytest
+
+from tests.support.database import Postgres
+
+
+@pytest.fixture
+def durable_postgres() -> Iterator[Postgres]:
+    """With durable commits, which the tests' own server does without."""
+    with (
+        TemporaryDirectory(prefix="rackstream-postgres-") as folder,
+        Postgres(Path(folder) / "data") as server,
+    ):
+        yield server
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

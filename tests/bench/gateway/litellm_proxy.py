@@ -8,15 +8,13 @@ instance, only errors in the log. It has no database, key, cache or callback, wh
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from typing import Final
 
 import httpx
 
 from rackstream.kit.processes import Program, service_environment
-from tests.bench.tables import FOLDER
+from tests.bench.environments import install
 from tests.support.ports import standing_ports
 from tests.support.selling import MODEL
 
@@ -25,29 +23,9 @@ VERSION: Final = "1.91.5"
 _START_SECONDS: Final = 300.0
 
 
-def install() -> Path:
-    """The folder of its programs. Raises CalledProcessError if the package index lacks it."""
-    place = FOLDER / f"litellm-{VERSION}"
-    programs = place / "bin"
-    finished = place / "installed"
-    if not finished.exists():
-        # uv resolves its many dependencies in seconds, pip in many minutes.
-        for command in (
-            [sys.executable, "-m", "venv", "--clear", place],
-            [programs / "pip", "install", "--quiet", "uv"],
-            [
-                programs / "uv", "pip", "install", "--quiet", "--python", programs / "python",
-                f"litellm[proxy]=={VERSION}",
-            ],
-        ):  # fmt: skip
-            subprocess.run(command, check=True)
-        finished.touch()
-    return programs
-
-
 def proxy(model_server: str, folder: Path) -> tuple[Program, int]:
     """The proxy, not started yet, and its port."""
-    programs = install()
+    programs = install("litellm", VERSION, "[proxy]")
     (port,) = standing_ports(1)
     config = {
         "model_list": [

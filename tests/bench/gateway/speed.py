@@ -107,10 +107,12 @@ def measure_throughput(scene: Scene, shape: Shape, names: Sequence[str]) -> list
     for name in names:
         # Channels and connections are opened, and what is compiled at the first request is.
         _ask(scene, known[name], bodies, ROUND_SECONDS / 2)
-    return [_round(scene, shape, known[name], bodies) for _ in range(ROUNDS) for name in names]
+    return [
+        measure_round(scene, shape, known[name], bodies) for _ in range(ROUNDS) for name in names
+    ]
 
 
-def _round(scene: Scene, shape: Shape, server: Server, bodies: Sequence[str]) -> Round:
+def measure_round(scene: Scene, shape: Shape, server: Server, bodies: Sequence[str]) -> Round:
     before = _cpu_seconds(server.processes)
     answers, load_seconds = _ask(scene, server, bodies, ROUND_SECONDS)
     after = _cpu_seconds(server.processes)

@@ -1,0 +1,83 @@
+"""The benchmark's processes: model servers, vLLM's router, and gateways of two versions."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+from rackstream.kit.processes import Program, is_answering, service_environment
+from tests.bench.environments import install
+from tests.bench.fleet import stand_in
+from tests.bench.tables import FOLDER
+from tests.support.model_servers import installed_servers
+from tests.support.ports import standing_ports
+from tests.support.reporting import ROOT
+from tests.support.selling import GatewayProcess
+
+ROUTER_VERSION = "0.1.17"
+BASELINE = "3eec50bf"
+
+# The baseline drops salts. It forwards them here, so that all payers have their own caches.
+_SALTED_GATEWAY = """
+from rackstream.gateway.__main__ import main
+from rackstream.gateway.inference import request
+request._FORWARDED |= {"cache_salt"}
+main()
+"""
+
+
+class SourceGateway(GatewayProcess):
+    """A gateway that runs the source in its PYTHONPATH."""
+
+    def _new(self) -> Program:
+        command = [sys.executable, "-c", _SALTED_GATEWAY]
+        return Program("gateway", command, self.environment, self._log, is_ready=self._is_ready)
+
+
+def baseline_source() -> Path:
+    """Extract the baseline's package from this repository's history."""
+    folder = FOLDER / BASELINE
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "archive", BASELINE, "api"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    return folder / "api"
+
+
+def server(port: int, folder: Path) -> Program:
+    return _program("stand-in", [sys.executable, stand_in.__file__, str(port)], port, folder)
+
+
+def llama(port: int, slots: int, folder: Path) -> Program:
+    installed = installed_servers()
+    command = [str(installed / "llama/bin/llama-server"), "-m", str(installed / "smol.gguf")]
+    options = f"--host 127.0.0.1 --port {port} -np {slots} -t 1 -c 2048 --no-webui --offline"
+    return _program("llama", command + options.split(), port, folder)
+
+
+def vllm_router(port: int, servers: Sequence[str], folder: Path) -> Program:
+    """vLLM's router with its default policy, `cache_aware`, and that policy's defaults."""
+    programs = install("vllm-router", ROUTER_VERSION)
+    command = [
+        str(programs / "vllm-router"),
+        "--host=127.0.0.1",
+        f"--port={port}",
+        "--prometheus-host=127.0.0.1",
+        f"--prometheus-port={standing_ports(1)[0]}",
+        "--log-level=warning",
+        "--worker-urls",
+        *servers,
+    ]
+    return _program("router", command, port, folder)
+
+
+def _program(name: str, command: list[str], port: int, folder: Path) -> Program:
+    return Program(
+        name=name,
+        command=command,
+        environment=service_environment(HF_HUB_OFFLINE="1"),
+        log=folder / f"{name}.log",
+        is_ready=partial(is_answering, f"http://127.0.0.1:{port}/health"),
+    )
