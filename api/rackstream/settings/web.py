@@ -66,8 +66,8 @@ class WebSettings(DirectorySettings, FinalitySettings):
 
     gateway_url: _PublicUrl | None = None
     """URL of the gateway for the chat, API keys and receipts. This server and the visitors'
-    browsers must both reach it. The gateway's CORS_ORIGINS must include this site. Default: no
-    chat."""
+    browsers must both reach it. The gateway's CORS_ORIGINS must include this site. Default: the
+    gateway that PLATFORM_URL lists for the oldest live cluster, or else no chat."""
 
     kyc_url: _PublicUrl | None = None
     """URL of a KYC provider's page where investors apply. Used only if ADMISSIONS_URL is not

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
+from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 from pathlib import Path
@@ -136,13 +137,14 @@ def create_app(
 
     @asynccontextmanager
     async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-        following = [asyncio.create_task(directory.follow())] if follows else []
+        following = (
+            [asyncio.create_task(directory.follow(find_gateway))] if follows or find_gateway else []
+        )
         async with nullcontext() if index is None else index.running():
             yield
         await cancel(*following)
         await client.close()
-        if gateway is not None:
-            await gateway.close()
+        await gateway.close()
         if admissions is not None:
             await admissions.aclose()
         if paymaster is not None:
@@ -158,8 +160,11 @@ def create_app(
     stopping = stopping or asyncio.Event()
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts, notices = portfolios.accounts, portfolios.accounts.notices
-    gateway_url, admissions_url = settings.gateway_url, settings.admissions_url
-    gateway = None if gateway_url is None else GatewayReader(gateway_url)
+    gateway = GatewayReader(settings.gateway_url)
+    find_gateway = None
+    if settings.platform_url and not settings.gateway_url:
+        find_gateway = partial(gateway.use_published, directory, platform)
+    admissions_url = settings.admissions_url
     admissions = None if admissions_url is None else ready.AdmissionsClient(admissions_url)
     site = Site(
         platform,
@@ -172,7 +177,8 @@ def create_app(
             ReceiptReader(platform),
             BalanceTurns(),
             trial_account.TrialAccount(),
-            *(part for part in (gateway, admissions, paymaster) if part is not None),
+            gateway,
+            *(part for part in (admissions, paymaster) if part is not None),
             platform_file.PlatformFile(record or (lambda: deployment), directory),
             DocumentFolder(settings.documents_dir),
             Overviews(cache_seconds),
@@ -193,7 +199,7 @@ def create_app(
         filters={name: function for routes in ROUTES for name, function in routes.filters.items()},
         constants={
             **_constants(deployment),
-            "gateway_url": gateway and gateway.url,
+            "gateway_url": lambda: gateway.url,
             "has_rates": bool(settings.rates),
             "kyc_url": settings.kyc_url,
             "has_admissions": admissions is not None,
@@ -216,7 +222,7 @@ def create_app(
     app.add_exception_handler(RackstreamError, failed_page)
     app.add_exception_handler(HTTPException, refused_page)
     app.add_middleware(RequestLog, on_error=crashed_page)
-    app.add_middleware(_Headers, gateway_url=gateway_url)
+    app.add_middleware(_Headers, gateway=gateway)
     app.add_middleware(GZipMiddleware, compresslevel=5)
     app.add_middleware(ApiPaths, api=api)
     return app
@@ -250,21 +256,25 @@ def _constants(deployment: Deployment) -> dict[str, object]:
 class _Headers:
     """Adds HEADERS to every response, and lets browsers cache the versioned static files."""
 
-    def __init__(self, app: ASGIApp, gateway_url: str | None) -> None:
+    def __init__(self, app: ASGIApp, gateway: GatewayReader) -> None:
         self._app = app
-        self._headers = dict(HEADERS)
-        if gateway_url is not None:
-            # The chat calls the gateway directly from the browser.
-            gateway = urlsplit(gateway_url)
-            self._headers["Content-Security-Policy"] = HEADERS["Content-Security-Policy"].replace(
-                "connect-src 'self'", f"connect-src 'self' {gateway.scheme}://{gateway.netloc}"
-            )
+        self._gateway = gateway
+
+    def _headers(self) -> dict[str, str]:
+        if self._gateway.url is None:
+            return HEADERS
+        # The chat calls the gateway directly from the browser.
+        gateway = urlsplit(self._gateway.url)
+        policy = HEADERS["Content-Security-Policy"].replace(
+            "connect-src 'self'", f"connect-src 'self' {gateway.scheme}://{gateway.netloc}"
+        )
+        return HEADERS | {"Content-Security-Policy": policy}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = MutableHeaders(scope=message)
-                headers.update(self._headers)
+                headers.update(self._headers())
                 if scope["path"].startswith("/static/") and message["status"] == HTTPStatus.OK:
                     headers["Cache-Control"] = "public, max-age=31536000, immutable"
             await send(message)

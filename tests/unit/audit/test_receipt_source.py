@@ -35,14 +35,18 @@ BATCH = PublishedBatch(
 )
 
 
-def source_of(refusals: int, monkeypatch: pytest.MonkeyPatch) -> ReceiptSource:
+def source_of(
+    refusals: int, monkeypatch: pytest.MonkeyPatch, account_path: str = "/readyz"
+) -> ReceiptSource:
     """With a gateway that answers 429 to the first requests for a batch."""
     left = refusals
 
     def answer(request: httpx.Request) -> httpx.Response:
         nonlocal left
-        if request.url.path == "/readyz":
+        if request.url.path == account_path:
             return httpx.Response(200, json={"gateway": GATEWAY})
+        if request.url.path == "/readyz":
+            return httpx.Response(404)
         left -= 1
         return httpx.Response(429) if left >= 0 else httpx.Response(200, json=BATCH.to_json())
 
@@ -60,3 +64,8 @@ async def test_batch__too_many_requests__waits(monkeypatch):
 async def test_batch__always_too_many_requests__is_missing(monkeypatch):
     with pytest.raises(NotFound, match="429"):
         await source_of(1_000, monkeypatch).batch(GATEWAY, BATCH.summary.root)
+
+
+async def test_batch__proxy_hides_readiness__finds_the_gateway_by_its_models(monkeypatch):
+    source = source_of(0, monkeypatch, "/v1/models")
+    assert await source.batch(GATEWAY, BATCH.summary.root) == BATCH

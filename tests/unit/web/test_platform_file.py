@@ -1,5 +1,6 @@
 """The platform file: what its server accepts, and what a reader believes of a hacked server."""
 
+import asyncio
 import json
 from dataclasses import replace
 
@@ -13,6 +14,7 @@ from rackstream.chain.record import directory as directory_module
 from rackstream.chain.record.directory import Directory
 from rackstream.domain.signing.announcements import Announcement
 from rackstream.domain.signing.signatures import Signer
+from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.oracle import let_name_reporters
@@ -108,3 +110,38 @@ async def test_post__only_a_party_with_that_job__is_published(client, system, si
     assert [answer.is_success for answer in answers] == [True] * 3 + [False] * 4
     assert published.json()["services"] == [entry.to_json() for entry in good]
     assert deployments.parse(published.content, 31_337, "the server") == deployment
+
+
+async def test_ask__gateways_are_published__uses_that_of_the_oldest_live_cluster(
+    client, system, scenario, signed, holder, monkeypatch
+):
+    proposed = scenario.register_cluster()
+    live, _ = scenario.live_cluster([holder], [10**6])
+    operator = Signer.from_hex(scenario.operator.private_key)
+    served = {"clusterId": live, "inputPrice": 1, "outputPrice": 1, "isLive": True}
+    models = {"gateway": MEMBER.address, "data": [{"id": "smol", "clusters": [served, served]}]}
+
+    async def behind_a_proxy(_, path, *__):
+        return json.dumps(models).encode() if path == "/v1/models" else None
+
+    monkeypatch.setattr(GatewayReader, "get", behind_a_proxy)
+    monkeypatch.setattr(directory_module, "download", lambda _: b"{}")
+    monkeypatch.setattr(directory_module, "_INCOMPLETE_SECONDS", 0.01)
+    settings = web_settings(platform_url="https://invest.example")
+    app = create_app(client, deployment_of(system), ManualClock(0), settings)
+
+    async with (
+        app.router.lifespan_context(app),
+        httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://a") as http,
+    ):
+        assert (await http.get("/ask")).status_code == 404
+        for url, cluster_id in ((OLD, proposed), (NEW, live)):
+            entry = signed(url, 1, operator, service="gateway", cluster_id=cluster_id)
+            await http.post("/platform.json", json=entry.to_json())
+        while (page := await http.get("/ask")).status_code == 404:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+    assert ">Models</a>" in page.text
+    assert page.text.count(f">Cluster {live}</a>") == 1
+    assert f'data-gateway="{NEW}"' in page.text
+    assert NEW in page.headers["Content-Security-Policy"]

@@ -108,10 +108,12 @@ class ReceiptSource:
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
         """Ask the gateway at `url` for its account's address, and set `found[address]` to `url`.
-        `/readyz` returns that address even if the gateway is not ready."""
+        `/readyz` returns that address even if the gateway is not ready, but a proxy may hide it."""
         try:
-            ready = (await self._client.get(f"{url}/readyz")).json()
-            found[parse_address(ready["gateway"], "gateway")] = url
+            answer = await self._client.get(f"{url}/readyz")
+            if answer.is_client_error:
+                answer = await self._client.get(f"{url}/v1/models")
+            found[parse_address(answer.json()["gateway"], "gateway")] = url
         except httpx.HTTPError as error:
             self._silent.append(f"{host_of(url)}: {reason_of(error)}")
         except (ValueError, TypeError, KeyError, InvalidInput):

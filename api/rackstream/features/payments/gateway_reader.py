@@ -10,11 +10,15 @@ from urllib.parse import quote
 import httpx
 from pydantic import BaseModel, Field, ValidationError
 
+from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import Directory
+from rackstream.chain.views import ClusterStatus
 from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import GatewayUnavailable, InvalidInput, NotFound, reason_of
 from rackstream.kit.caches import Cache
 from rackstream.redaction import host_of
+from rackstream.tls import tls_context
 from rackstream.types import Address
 
 _TIMEOUT_SECONDS: Final = 10
@@ -43,6 +47,7 @@ class ListedModel(BaseModel):
 
 class _Models(BaseModel):
     data: list[ListedModel]
+    gateway: str | None = None
 
 
 class _Readiness(BaseModel):
@@ -58,12 +63,30 @@ class Catalogue:
 
 
 class GatewayReader:
-    """An HTTP client for a gateway's models and receipts. Methods raise GatewayUnavailable."""
+    """An HTTP client for a gateway's models and receipts. Methods raise GatewayUnavailable.
 
-    def __init__(self, url: str) -> None:
-        self.url = url.rstrip("/")
-        self._http = httpx.AsyncClient(base_url=self.url, timeout=_TIMEOUT_SECONDS)
+    `url` is None while the pages have no gateway.
+    """
+
+    def __init__(self, url: str | None) -> None:
+        self._http = httpx.AsyncClient(timeout=_TIMEOUT_SECONDS, verify=tls_context())
+        self._use(url)
+
+    def _use(self, url: str | None) -> None:
+        self.url = url and url.rstrip("/")
         self._catalogue = Cache(self._read_catalogue, _CATALOGUE_SECONDS)
+
+    async def use_published(self, directory: Directory, platform: Platform) -> None:
+        """Use the published gateway of the oldest live cluster. Raises the chain's errors.
+
+        An outage does not change the choice, because visitors' keys work at one gateway only.
+        """
+        published = await directory.current("gateway")
+        for entry in sorted(published, key=lambda entry: (entry.cluster_id, -entry.number)):
+            if (await platform.cluster(entry.cluster_id)).status is ClusterStatus.LIVE:
+                self._use(entry.url)
+                return
+        self._use(None)
 
     async def close(self) -> None:
         await self._http.aclose()
@@ -86,7 +109,10 @@ class GatewayReader:
         """GET `path` and return the body, or None for 404. Accepts status 200 and status `also`."""
         body = bytearray()
         try:
-            async with asyncio.timeout(_TIMEOUT_SECONDS), self._http.stream("GET", path) as answer:
+            async with (
+                asyncio.timeout(_TIMEOUT_SECONDS),
+                self._http.stream("GET", f"{self.url}{path}") as answer,
+            ):
                 if answer.status_code == httpx.codes.NOT_FOUND:
                     return None
                 if answer.status_code not in (httpx.codes.OK, also):
@@ -100,16 +126,16 @@ class GatewayReader:
         return bytes(body)
 
     async def _read_catalogue(self) -> Catalogue:
-        # A gateway that is not ready still names its account.
-        readiness, models = await asyncio.gather(
-            self.get("/readyz", httpx.codes.SERVICE_UNAVAILABLE), self.get("/v1/models")
-        )
         try:
-            account = _Readiness.model_validate_json(readiness or b"").gateway
-            listed = _Models.model_validate_json(models or b"").data
-            return Catalogue(parse_address(account, "gateway"), listed)
+            models = _Models.model_validate_json(await self.get("/v1/models") or b"")
+            account = models.gateway
+            if account is None:
+                # Earlier releases name their account only here, which a public proxy hides.
+                readiness = await self.get("/readyz", httpx.codes.SERVICE_UNAVAILABLE)
+                account = _Readiness.model_validate_json(readiness or b"").gateway
+            return Catalogue(parse_address(account, "gateway"), models.data)
         except (ValidationError, InvalidInput) as error:
             raise self._unavailable("its answer is not that of a gateway") from error
 
     def _unavailable(self, reason: str) -> GatewayUnavailable:
-        return GatewayUnavailable(host_of(self.url), reason)
+        return GatewayUnavailable(host_of(self.url or ""), reason)

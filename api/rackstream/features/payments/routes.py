@@ -70,8 +70,8 @@ class _Newest:
 async def ask_page(request: Request) -> Response:
     """Show the chat. The browser sends its requests directly to the gateway."""
     site = site_of(request)
-    gateway = site.find(GatewayReader)
-    if gateway is None:
+    gateway = site.get(GatewayReader)
+    if gateway.url is None:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     try:
         models = [model for model in (await gateway.catalogue()).models if model.can_chat]
@@ -155,8 +155,8 @@ async def _session(
 ) -> tuple[Address, Address, int, int]:
     """Return what is needed to authorise a key: (key, gateway's account, limit, expiry)."""
     site = site_of(request)
-    gateway = site.find(GatewayReader)
-    if gateway is None:
+    gateway = site.get(GatewayReader)
+    if gateway.url is None:
         raise TransactionRefused("These pages have no gateway.")
     until = await site.platform.now() + days * SECONDS_A_DAY
     return parse_address(key, "key"), (await gateway.catalogue()).account, limit_usd6, until
@@ -178,7 +178,7 @@ async def receipt_page(request: Request, receipt_id: str) -> Response:
     """Show where a request's payment went. The query parameter `for` is the visitor's address."""
     site = site_of(request)
     try:
-        if (gateway := site.find(GatewayReader)) is None:
+        if (gateway := site.get(GatewayReader)).url is None:
             raise NotFound("These pages have no gateway to ask for a receipt. Paste the receipt.")
         proven = _parse_receipt(await gateway.receipt(receipt_id))
         statement = await gateway.statement(proven.receipt.model)
