@@ -53,7 +53,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     if (config.data / "logs").exists():
         # Refill running services first, in case a later step fails.
         await run.send(await gas.refill(platform.client, config))
-    servers = prices.find_servers(config) if signs_prices else []
+    servers, unreachable = prices.find_servers(config) if signs_prices else ([], [])
     if is_own:
         terms = [term for sale in config.sales for term in prices.describe(sale)]
         await own_platform.deploy(run, config, terms)
@@ -74,6 +74,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
     if servers:
         await prices.write_fleet(run, config, cluster_id, servers)
+    waiting += unreachable
     if is_own and "gateway" in config.services:
         await own_platform.make_api_key(run, config)
     await run.send(await gas.refill(platform.client, config))

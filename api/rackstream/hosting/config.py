@@ -22,9 +22,11 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, InvalidInput, Malformed
 from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.payments.fleet_file import server_url
+from rackstream.features.payments.fleet_file import parse_slots, server_url
 from rackstream.features.platform.rollout import ROLES
+from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
+from rackstream.redaction import host_of
 from rackstream.settings import (
     AdmissionsSettings,
     AgentSettings,
@@ -63,7 +65,16 @@ _TOP_KEYS: Final = {
     "rpcUrl", "chainId", "platform", "reporters", "account", "cluster", "sell", "gas", "stablecoin",
     "roles",
 }  # fmt: skip
-_SALE_KEYS: Final = {"url", "models", "input", "output", "apiKeyFile", "gpus"}
+_SALE_KEYS: Final = {
+    "url",
+    "models",
+    "input",
+    "output",
+    "cachedInput",
+    "slots",
+    "apiKeyFile",
+    "gpus",
+}
 
 _DERIVED: Final = {
     "chain_id", "rpc_url", "rpc_urls", "deployments_dir", "oracle", "cluster_id", "fleet", "key",
@@ -75,13 +86,15 @@ _DERIVED: Final = {
 @dataclass(frozen=True)
 class Sale:
     """A `[[sell]]` section, which offers one server's models. Prices are in 10⁻⁶ dollars per
-    million tokens."""
+    million tokens. Without `slots`, the server is asked for them."""
 
     url: str = field(repr=False)
     models: tuple[str, ...]
     price: Price
     api_key_file: Path | None
     gpus: tuple[str, ...]
+    cached_input: int | None
+    slots: int | None
 
 
 @dataclass(frozen=True)
@@ -257,20 +270,47 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
         problems.add(InvalidInput("sell must be a list of tables: write [[sell]]"))
         return ()
     check, sales = problems.check, []
-    prices: dict[str, Price] = {}
+    prices: dict[str, tuple[Price, int | None]] = {}
+    slots_by_url: dict[str, int] = {}
     for table in tables:
         check_keys(table, _SALE_KEYS, "[[sell]]", problems.add)
         url = check(server_url, check(text_in, table, "url"))
         models, gpus = check(_texts, table, "models", True), check(_texts, table, "gpus", False)
         price = check(Price, check(_dollars, table, "input"), check(_dollars, table, "output"))
         key_file = check(text_in, table, "apiKeyFile") if "apiKeyFile" in table else None
+        cached = check(_cached_price, table.get("cachedInput"), price)
+        slots = check(parse_slots, table.get("slots"))
         if not (url and models and price):
             continue
         for model in models:
-            if prices.setdefault(model, price) != price:
+            if prices.setdefault(model, (price, cached)) != (price, cached):
                 problems.add(InvalidInput(f"the model {model!r} has two prices: keep one"))
-        sales.append(Sale(url, models, price, folder / key_file if key_file else None, gpus or ()))
+        if slots and slots_by_url.setdefault(url, slots) != slots:
+            problems.add(InvalidInput(f"{host_of(url)} has two numbers of slots: keep one"))
+        sales.append(
+            Sale(
+                url=url,
+                models=models,
+                price=price,
+                api_key_file=folder / key_file if key_file else None,
+                gpus=gpus or (),
+                cached_input=cached,
+                slots=slots,
+            )
+        )
     return tuple(sales)
+
+
+def _cached_price(value: object, price: Price) -> int:
+    cached = parse_amount(value, "cachedInput")
+    if cached > price.input:
+        raise InvalidInput(
+            f"cachedInput is {format_price(cached)}, above the input price of"
+            f" {format_price(price.input)}",
+            value=cached,
+            limit=price.input,
+        )
+    return cached
 
 
 def _weekly_cap(document: Mapping[str, Any]) -> int:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rackstream.config_files import read_text
 from rackstream.domain.payments.prices import Quote, SignedQuote
-from rackstream.errors import BadSignature, Incoherent, NotFound
+from rackstream.errors import BadSignature, Incoherent, NotFound, UpstreamUnavailable
 from rackstream.features.payments import fleet_file
-from rackstream.features.payments.model_servers import ModelServer, discover
+from rackstream.features.payments.fleet_file import Server
+from rackstream.features.payments.model_servers import discover
 from rackstream.features.payments.plans import quote_message
 from rackstream.formatting import SECONDS_A_DAY, price
 from rackstream.hosting.config import Config, Sale
@@ -21,37 +23,71 @@ from rackstream.types import ClusterId
 _VALID_SECONDS: Final = 365 * SECONDS_A_DAY
 _RENEW_SECONDS: Final = 180 * SECONDS_A_DAY
 
+_PARALLEL_QUERIES: Final = 16
 
-def find_servers(config: Config) -> list[tuple[Sale, ModelServer]]:
+
+class FoundServers(NamedTuple):
+    """The sales with their servers, and a message for each server that does not answer."""
+
+    servers: list[tuple[Sale, Server]]
+    unreachable: list[str]
+
+
+def find_servers(config: Config) -> FoundServers:
     """Query each `[[sell]]` section's model server, and keep the models that the section names.
 
-    Raises NotFound if a server lacks one of these models, and the errors of `discover`.
+    A server that does not answer keeps the models that the fleet file already lists for it.
+
+    Raises NotFound if a server lacks a model, and the errors of `discover`. Raises
+    UpstreamUnavailable only if there would be nothing to sell.
     """
-    found = []
-    for sale in config.sales:
-        key = read_text(sale.api_key_file).strip() if sale.api_key_file else None
-        server = discover(sale.url, key)
-        served = {model.name: model for model in server.models}
-        if missing := [name for name in sale.models if name not in served]:
-            raise NotFound(
-                f"the server at {host_of(sale.url)} has no model {missing[0]!r}. It has"
-                f" {', '.join(served)}",
-                value=missing,
-            )
-        found.append((sale, replace(server, models=tuple(served[name] for name in sale.models))))
+    with ThreadPoolExecutor(_PARALLEL_QUERIES) as threads:
+        queries = [threads.submit(_query, sale) for sale in config.sales]
+    found = FoundServers([], [])
+    for sale, query in zip(config.sales, queries, strict=True):
+        try:
+            found.servers.append((sale, query.result()))
+        except UpstreamUnavailable as error:
+            earlier = fleet_file.find_server(config.fleet, sale.url)
+            known = earlier.models if earlier else {}
+            kept = {name: known[name] for name in sale.models if name in known}
+            if earlier and kept:
+                found.servers.append((sale, replace(earlier, models=kept)))
+            outcome = "It stays in the fleet, and sells again when it is back."
+            if new := [name for name in sale.models if name not in kept]:
+                outcome = f"To sell {', '.join(new)} there, start it and run this again."
+            found.unreachable.append(f"{error.message}. {outcome}")
+    if found.unreachable and not found.servers:
+        raise UpstreamUnavailable("\n".join(found.unreachable))
     return found
 
 
+def _query(sale: Sale) -> Server:
+    key = read_text(sale.api_key_file).strip() if sale.api_key_file else None
+    server = discover(sale.url, key)
+    served = {model.name: model for model in server.models}
+    if missing := [name for name in sale.models if name not in served]:
+        raise NotFound(
+            f"the server at {host_of(sale.url)} has no model {missing[0]!r}. It has"
+            f" {', '.join(served)}",
+            value=missing,
+        )
+    sold = replace(server, models=tuple(served[name] for name in sale.models))
+    # The cluster may have no id yet.
+    return sold.fleet_entry(cluster_id=0)
+
+
 def describe(sale: Sale) -> Iterator[str]:
+    cached = "" if sale.cached_input is None else f" ({price(sale.cached_input)} if cached)"
     for model in sale.models:
         yield (
-            f"Sell {model} at {price(sale.price.input)} for a million input tokens and"
+            f"Sell {model} at {price(sale.price.input)} for a million input tokens{cached} and"
             f" {price(sale.price.output)} for a million output tokens, for a year."
         )
 
 
 async def write_fleet(
-    run: Run, config: Config, cluster_id: int, servers: list[tuple[Sale, ModelServer]]
+    run: Run, config: Config, cluster_id: int, servers: list[tuple[Sale, Server]]
 ) -> None:
     """Write the gateway's fleet file, which lists the model servers and their signed prices. Sign
     each price that is new, has changed, or was last signed at least 6 months ago."""
@@ -59,17 +95,25 @@ async def write_fleet(
     known = {signed.quote.model: signed for signed in fleet_file.read_quotes(config.fleet)}
     quotes: dict[str, SignedQuote] = {}
     upstreams: dict[str, dict[str, Any]] = {}
+    stated_slots = {sale.url: sale.slots for sale in config.sales if sale.slots}
     for sale, server in servers:
         for model, term in zip(sale.models, describe(sale), strict=True):
             wanted = Quote(
-                ClusterId(cluster_id), model, sale.price, sale.price, now, now + _VALID_SECONDS
+                cluster_id=ClusterId(cluster_id),
+                model=model,
+                floor=sale.price,
+                ceiling=sale.price,
+                valid_from=now,
+                valid_until=now + _VALID_SECONDS,
+                cached_input=sale.cached_input,
             )
             if model not in known or not await _is_current(run, known[model], wanted):
                 message = await quote_message(run.platform, run.address, wanted)
                 signature = run.sign(message.typed_data(), term)
                 known[model] = SignedQuote(wanted, run.address, signature)
             quotes[model] = known[model]
-        entry = server.fleet_entry(cluster_id, sale.gpus).to_json()
+        slots = stated_slots.get(sale.url, server.slots)
+        entry = replace(server, cluster_id=cluster_id, slots=slots, gpus=sale.gpus).to_json()
         if sale.api_key_file:
             entry["apiKeyFile"] = str(sale.api_key_file)
         if earlier := upstreams.get(sale.url):

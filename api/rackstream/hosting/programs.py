@@ -8,6 +8,7 @@ import time
 from functools import partial
 from pathlib import Path
 from typing import Final
+from urllib.parse import urlsplit
 
 from rackstream.chain import deployments
 from rackstream.hosting.config import SERVICES, Config, read, variable_of
@@ -15,6 +16,7 @@ from rackstream.hosting.keystores import keystore_of, newest_of
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.accounts import password_file_of
 from rackstream.kit.processes import Program, is_answering
+from rackstream.redaction import host_of
 
 RESTORED_FILE: Final = "restored"
 """The name of the file, in the data folder, that holds the Unix time of the last restore."""
@@ -108,8 +110,8 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
         # Start above all earlier sequence numbers: an agent signs less than a batch per ms.
         second = int(restored.read_text(encoding="utf-8"))
         settings |= {"restored_at": str(second), "first_sequence": str(int(time.time() * 1_000))}
-    if name == "gateway" and "web" in urls:
-        settings["cors_origins"] = public["web"]
+    if name == "gateway" and (origins := _page_origins(config, public)):
+        settings["cors_origins"] = ",".join(origins)
     if name == "web" and "gateway" in urls:
         settings["gateway_url"] = public["gateway"]
     if name == "keeper" and config.platform is None:
@@ -125,6 +127,15 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
             settings["peak_watts"] = str(config.cluster.spec["gpuMaxPowerWatts"])
     known = SERVICES[name].settings.model_fields
     return {setting: value for setting, value in settings.items() if setting in known}
+
+
+def _page_origins(config: Config, public: dict[str, str]) -> list[str]:
+    """List the sites whose pages call the gateway: this machine's, and those of the platform that
+    publishes the gateway's URL."""
+    origins = [public["web"]] if "web" in public else []
+    if config.platform_file and "gateway" in config.public_urls:
+        origins.append(f"{urlsplit(config.platform_file).scheme}://{host_of(config.platform_file)}")
+    return origins
 
 
 def setting_of(config: Config, name: str, setting: str) -> str:

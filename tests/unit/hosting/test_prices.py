@@ -1,0 +1,81 @@
+"""From the `[[sell]]` sections to the gateway's fleet file and settings."""
+
+import json
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from rackstream.errors import InvalidInput, UpstreamUnavailable
+from rackstream.features.payments.model_servers import Kind, Model, ModelServer
+from rackstream.hosting import config, prices, programs
+from tests.support.hosting import edit, run
+
+
+def sell(path, host, more=""):
+    section = f'[[sell]]\nurl = "http://{host}"\nmodels = ["m"]\ninput = 2\noutput = 8\n{more}\n'
+    edit(path, "[web]", section + "[web]")
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "message"),
+    [
+        ("slots = 0", "", "slots is 0"),
+        ('slots = "many"', "", "slots is 'many'"),
+        ("slots = 8", "slots = 9", "two numbers of slots"),
+        ("cachedInput = 0", "", "two prices"),
+        ("cachedInput = 3", "cachedInput = 3", r"\$3.00, above the input price of \$2.00"),
+    ],
+)
+def test_read__wrong_slots_or_cached_price__is_refused(path, first, second, message):
+    sell(path, "a", first)
+    sell(path, "a", second)
+    with pytest.raises(InvalidInput, match=message):
+        config.read(path)
+
+
+def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, deployer, monkeypatch):
+    running = set()
+
+    def discover(url, _):
+        if url not in running:
+            raise UpstreamUnavailable(f"{url} does not answer")
+        return ModelServer(url, "vLLM", 64, (Model("m", "/models/m", Kind.CHAT, 4_096, 30),))
+
+    monkeypatch.setattr(prices, "discover", discover)
+    sell(path, "a", 'cachedInput = "$0.50"\nslots = 1024')
+    sell(path, "b", 'cachedInput = "$0.50"')
+    written = config.read(path)
+    deployer.transfer(
+        written.connection.find_signer(str(written.keys / "owner.json")).address, 10**19
+    )
+    assert run("apply --yes").exit_code == 1
+
+    running = {"http://a"}
+    said = run("apply --yes").output
+    assert "($0.50 if cached)" in said
+    assert "To sell m there, start it" in said
+    (before,) = json.loads(written.fleet.read_text())["upstreams"]
+    assert before["slots"] == 1_024
+
+    running = {"http://b"}
+    edit(path, "slots = 1024", "slots = 512")
+    edit(path, 'cachedInput = "$0.50"', "cachedInput = 0")
+    assert "It stays in the fleet" in run("apply --yes").output
+    fleet = json.loads(written.fleet.read_text())
+    assert fleet["upstreams"] == [
+        before | {"slots": 512},
+        before | {"url": "http://b", "slots": 64},
+    ]
+    assert [quote["cachedInput"] for quote in fleet["quotes"]] == [0]
+
+
+def test_program_of__published_gateway__lets_the_platform_s_pages_call_it(path, monkeypatch):
+    monkeypatch.setattr(programs.deployments, "load", Mock())
+    sell(path, "a", '[gateway]\npublicUrl = "https://gateway.example"\nwhenFull = "reject"')
+    joined = replace(config.read(path), platform="https://invest.example/platform.json")
+
+    environment = programs.program_of(joined, "gateway", None).environment
+
+    assert "https://invest.example" in environment["RACKSTREAM_GATEWAY_CORS_ORIGINS"].split(",")
+    assert environment["RACKSTREAM_GATEWAY_WHEN_FULL"] == "reject"
