@@ -8,6 +8,7 @@ Run it again after an interruption: it continues from the record in `deployments
 """
 
 from tempfile import TemporaryDirectory
+from typing import Any
 
 import click
 from ape.api import ProviderAPI
@@ -18,7 +19,7 @@ from rackstream.cli.legacy.platform import REHEARSAL, deploy_script
 
 @deploy_script  # --network, --account, --deployments, the stablecoin, and one flag for each role
 def cli(
-    provider: ProviderAPI, account: str | None, deployments: str | None, **options: object
+    provider: ProviderAPI, account: str | None, deployments: str | None, **options: Any
 ) -> None:
     """Deploy the contracts, or continue and verify a recorded deployment. Without --network, it is
     a rehearsal."""

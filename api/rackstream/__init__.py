@@ -8,16 +8,30 @@
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from rackstream.chain.plan import OutOfDate
     from rackstream.errors import RackstreamError
     from rackstream.library.connecting import connect, deploy
     from rackstream.library.orders import NewTerms, Order, Outcome
     from rackstream.library.platform_client import PlatformClient
 
-__all__ = ["NewTerms", "Order", "Outcome", "PlatformClient", "RackstreamError", "connect", "deploy"]
+    __version__: str
+
+__all__ = [
+    "NewTerms",
+    "Order",
+    "OutOfDate",
+    "Outcome",
+    "PlatformClient",
+    "RackstreamError",
+    "__version__",
+    "connect",
+    "deploy",
+]
 
 _MODULES = {
     "NewTerms": "library.orders",
     "Order": "library.orders",
+    "OutOfDate": "chain.plan",
     "Outcome": "library.orders",
     "PlatformClient": "library.platform_client",
     "RackstreamError": "errors",
@@ -29,6 +43,8 @@ _MODULES = {
 def __getattr__(name: str) -> object:
     from importlib import import_module
 
+    if name == "__version__":
+        return import_module("rackstream.version").VERSION
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module(f"rackstream.{_MODULES[name]}"), name)

@@ -23,7 +23,7 @@ OWN_PACKAGES = {"rackstream", "scripts"}
 
 NEED_APE = (
     "deployment/*.py",
-    "cli/ape_bridge.py",
+    "library/ape_bridge.py",
     "cli/legacy/*.py",
     "console/*.py",
 )

@@ -12,6 +12,7 @@ PACKAGE = ROOT / "api" / "rackstream"
 BASE = {
     "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
     "config_files", "schemas", "http_client", "tls", "redaction", "atomic_files", "deadline",
+    "option_names",
 }  # fmt: skip
 """Open to every room."""
 
@@ -42,6 +43,7 @@ MAY_IMPORT = {
     "http_client": {"proxies"},
     "tls": set(),
     "deadline": set(),
+    "option_names": set(),
     "atomic_files": set(),
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},
@@ -68,7 +70,9 @@ MAY_IMPORT = {
     "index": {"service", "store", "chain", *DOMAIN},
     "deployment": {"chain", *DOMAIN},
     "kit": {"deployment", "index", "service", "chain", "keys", *DOMAIN},
-    "features": {"kit", "audit", "index", "service", "chain", "tables", "keys", *DOMAIN},
+    "features": {
+        "kit", "deployment", "audit", "index", "service", "chain", "tables", "keys", *DOMAIN,
+    },
     "access": {"features", "chain", *DOMAIN},
     "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
     "client": {"chain", "keys", *DOMAIN},
@@ -84,8 +88,11 @@ MAY_IMPORT = {
         "features", "kit", "agent", "settings", "service", "chain", "store", "recordings", "keys",
         *DOMAIN,
     },
-    "cli": {"features", "kit", "deployment", "audit", "statement", "chain", "tables", *DOMAIN},
-    "library": {"cli", "features", "kit", "deployment", "statement", "service", "chain", *DOMAIN},
+    "cli": {
+        "library", "features", "kit", "deployment", "audit", "statement", "chain", "tables",
+        *DOMAIN,
+    },
+    "library": {"features", "kit", "deployment", "statement", "service", "chain", "keys", *DOMAIN},
     "console": {"library", "cli", "features", "kit", "deployment", "chain", *DOMAIN},
     "dev": {
         "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
@@ -126,7 +133,7 @@ WITHIN = {
 """The parts of the two large services, from the top down: imports go downward only."""
 
 PACKAGES = {
-    "ape": ("deployment", "cli/ape_bridge", "cli/legacy", "console"),
+    "ape": ("deployment", "library/ape_bridge", "cli/legacy", "console"),
     "web3": ("library",),
     "sqlalchemy": ("store", "dev/localnet/postgres"),
     "alembic": ("store",),
@@ -293,7 +300,16 @@ def test_environment__in_the_services__read_by_the_settings_alone():
         if (isinstance(node, ast.Attribute) and node.attr in ("environ", "getenv", "environb"))
         or (isinstance(node, ast.Name) and node.id in ("environ", "getenv"))
     }
-    assert readers <= {"settings", "proxies", "kit", "cli", "deployment", "hosting", "dev"}
+    assert readers <= {
+        "settings",
+        "proxies",
+        "kit",
+        "cli",
+        "library",
+        "deployment",
+        "hosting",
+        "dev",
+    }
 
 
 def test_domain__as_it_is__knows_no_input_output_and_no_clock():

@@ -24,16 +24,16 @@ from rackstream.chain.record import verification
 from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.chain.record.verification import Finding
 from rackstream.chain.signer import Sent, send_plan
-from rackstream.cli import ape_bridge
-from rackstream.cli.ape_bridge import ape_connection
-from rackstream.cli.deploy import deploy
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id, signer_of
 from rackstream.errors import DeploymentMissing
 from rackstream.features.platform import rollout
+from rackstream.features.platform.deploy_command import deploy
 from rackstream.features.platform.rollout import RoleHolders
 from rackstream.kit.cli import run as cli_run
 from rackstream.kit.cli.run import Mode, start
+from rackstream.library import ape_bridge
+from rackstream.library.ape_bridge import ape_connection
 from rackstream.types import Address
 from tests.support.ape_chain import query_chain
 from tests.support.system import System, instance

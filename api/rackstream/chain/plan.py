@@ -6,10 +6,12 @@ and the keeper differ only in who signs the steps.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, Literal
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from dataclasses import dataclass, field, replace
+from functools import wraps
+from typing import Any, Final, Literal, ParamSpec
 
+from rackstream.errors import Conflict
 from rackstream.types import Address
 
 NEXT_BLOCK: Final = "pending"
@@ -41,8 +43,26 @@ class Step:
     nonce: int | None = None
     """The transaction's fixed nonce, if any. The step fails if the account has already used it."""
 
+    @property
+    def approved_amount(self) -> int:
+        """The allowance that an approval sets: the last word of `approve(spender, amount)`."""
+        return int.from_bytes(self.data[-32:])
+
 
 Party = Literal["holders", "lenders"]
+
+Recheck = Callable[[], Awaitable[None]]
+
+_Parameters = ParamSpec("_Parameters")
+
+
+class OutOfDate(Conflict):
+    """A plan was computed from something that has changed since."""
+
+    code = "out-of-date"
+
+    def __init__(self, change: str) -> None:
+        super().__init__(f"Since this order was planned, {change}. It was not sent: plan it again.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +106,10 @@ class Plan:
     summary: Summary | None = None
     """If set, the review shows the summary first and collapses all terms except warnings."""
 
+    recheck: Recheck | None = field(default=None, compare=False)
+    """Raises OutOfDate if the steps have become wrong, although the contracts would accept them.
+    It is called after the plan has waited for its confirmation."""
+
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:
         """Build a plan from these steps, skipping any that are None."""
@@ -93,3 +117,26 @@ class Plan:
 
 
 Planner = Callable[[], Awaitable[Plan]]
+
+
+def rechecked(
+    planner: Callable[_Parameters, Awaitable[Plan]],
+) -> Callable[_Parameters, Coroutine[None, None, Plan]]:
+    """Mark a planner that leaves out what was done before. Its plan is sent only if planning again
+    gives the same calls. Otherwise two plans that wait side by side would both pay."""
+
+    @wraps(planner)
+    async def plan_with_recheck(*values: _Parameters.args, **named: _Parameters.kwargs) -> Plan:
+        plan = await planner(*values, **named)
+
+        async def recheck() -> None:
+            if _calls(await planner(*values, **named)) != _calls(plan):
+                raise OutOfDate("another transaction has done all or part of it")
+
+        return replace(plan, recheck=recheck)
+
+    return plan_with_recheck
+
+
+def _calls(plan: Plan) -> list[tuple[Address | None, bytes]]:
+    return [(step.to, step.data) for step in plan.steps if not step.is_approval]

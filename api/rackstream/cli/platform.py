@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.cli.deploy import deploy
 from rackstream.cli.status import status
 from rackstream.features.platform.commands import platform
+from rackstream.features.platform.deploy_command import deploy
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run

@@ -45,7 +45,7 @@ COMMANDS: Final = {
     "cluster": _Entry("cli.cluster:cluster"),
     **_nouns("portfolios", "portfolio"),
     **_nouns("shares", "share", "investor", "application", "pledge", "legal-order"),
-    "income": _Entry("cli.income:income"),
+    "income": _Entry("features.portfolios.claim_command:income"),
     **_nouns("reporters", "reporter", "dispute"),
     **_nouns("payments", "payment", "model"),
     **_nouns("offerings", "offering"),

@@ -13,14 +13,13 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
 from functools import wraps
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, ParamSpec
 
 import click
 from rich.console import Console
 
 from rackstream.chain.networks import network_name
 from rackstream.cli import cluster_revenue
-from rackstream.cli.ape_bridge import ape_connection
 from rackstream.console.results import Record, Rows, is_at_terminal, result_of
 from rackstream.console.wallets import account_of, address_of, default_account, sender_for
 from rackstream.deployment.network import connected_chain_id, node_url
@@ -35,11 +34,16 @@ from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.options import Function, Reference, UtcTime
 from rackstream.kit.cli.run import ask_to_sign
 from rackstream.kit.cli.tables import standard_output, table_of
+from rackstream.library.ape_bridge import ape_connection
 from rackstream.library.orders import NewTerms, Order
-from rackstream.library.platform_client import Amount, ClusterName, PlatformClient
+from rackstream.library.platform_client import PlatformClient
 from rackstream.library.results import Printout
 from rackstream.library.runner import Runner
+from rackstream.library.values import Amount, ClusterName
+from rackstream.option_names import spelled_as
 from rackstream.redaction import host_of
+
+_Options = ParamSpec("_Options")
 
 _EXAMPLES: dict[str, str] = {}
 """Maps each verb's name to an example call. `help()` lists the verbs in this order."""
@@ -131,18 +135,18 @@ class InvestorConsole:
 
     @_verb("subscribe(3, 100)")
     def subscribe(
-        self, cluster_id: ClusterName, shares: Amount, who: object = None, **options: object
+        self, cluster_id: ClusterName, shares: Amount, who: object = None, **options: Any
     ) -> Order:
         return self._signing(who).subscribe(cluster_id, shares, **options)
 
     @_verb("lend(1, 500)")
     def lend(
-        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: object
+        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
     ) -> Order:
         return self._signing(who).lend(cluster_id, dollars, **options)
 
     @_verb("borrow('0x…offer', 500)")
-    def borrow(self, offer: str, dollars: Amount, who: object = None, **options: object) -> Order:
+    def borrow(self, offer: str, dollars: Amount, who: object = None, **options: Any) -> Order:
         return self._signing(who).borrow(offer, dollars, **options)
 
     @_verb("repay(1)")
@@ -151,14 +155,12 @@ class InvestorConsole:
         cluster_id: ClusterName,
         dollars: Amount | None = None,
         who: object = None,
-        **options: object,
+        **options: Any,
     ) -> Order:
         return self._signing(who).repay(cluster_id, dollars, **options)
 
     @_verb("rent('…offer', 2, 24)")
-    def rent(
-        self, offer: str, gpus: int, hours: int, who: object = None, **options: object
-    ) -> Order:
+    def rent(self, offer: str, gpus: int, hours: int, who: object = None, **options: Any) -> Order:
         return self._signing(who).rent(offer, gpus, hours, **options)
 
     @_verb("claim()")
@@ -177,7 +179,10 @@ class InvestorConsole:
     # -- clusters and income -----------------------------------------------------------------------
 
     cluster = _reader("cluster(1)")
-    outlook = _reader("outlook(1, rent_change=-15)")
+
+    @_verb("outlook(1, rent_change=-15)")
+    def outlook(self, cluster_id: ClusterName, **own: Any) -> object:
+        return self._reading().outlook(cluster_id, **own)
 
     @_verb("statement(year=2026, zone='Europe/Berlin')")
     def statement(
@@ -198,7 +203,14 @@ class InvestorConsole:
     @_verb("sweep(1)")
     def sweep(self, cluster_id: ClusterName, who: object = None) -> Order:
         """Forward stuck payments to the cluster that they are meant for. Anybody can do this."""
-        return self._order(who, payments.sweep, cluster_id=cluster_id)
+        return self._order(
+            who,
+            payments.sweep,
+            cluster_id=self._id(cluster_id),
+            gateways=(),
+            min_usd6=None,
+            treasury=False,
+        )
 
     @_verb("uptime(1)")
     def uptime(self, cluster_id: ClusterName, epochs: int = income.HOURS_SHOWN) -> object:
@@ -207,7 +219,9 @@ class InvestorConsole:
     @_verb("quality(1)")
     def quality(self, cluster_id: ClusterName, hours: int = cluster_revenue.HOURS_SHOWN) -> object:
         """Show each hour's unbilled busy GPU time, and its income from related parties."""
-        return self._runner().read(cluster_revenue.quality, cluster_id=cluster_id, hours=hours)
+        return self._runner().read(
+            cluster_revenue.quality, cluster_id=self._id(cluster_id), hours=hours
+        )
 
     @_verb("inference(1)")
     def inference(
@@ -215,12 +229,12 @@ class InvestorConsole:
     ) -> object:
         """Show the latest payments that a cluster received for inference."""
         verb = cluster_revenue.inference
-        return self._runner().read(verb, cluster_id=cluster_id, limit=collections)
+        return self._runner().read(verb, cluster_id=self._id(cluster_id), limit=collections)
 
     @_verb("trace('…', 'http://…')")
     def trace(self, receipt_id: str, gateway: str) -> object:
         """Show where one request's payment went, given its receipt id and the gateway's URL."""
-        return self._runner().read(payments.trace, receipt_id=receipt_id, url=gateway)
+        return self._runner().read(payments.trace, receipt_id=receipt_id, url=gateway, path=None)
 
     # -- shares: amounts are in shares, as 250, 2.5 or "2.5" ---------------------------------------
 
@@ -242,10 +256,12 @@ class InvestorConsole:
         return self._order(
             who,
             pledges.create,
-            cluster_id=cluster_id,
+            cluster_id=self._id(cluster_id),
             taker=address_of(taker),
-            amount=_units(amount),
+            amount=parse_quantity(amount, "amount"),
             until=UtcTime()(until),
+            assign=None,
+            payee=None,
             again=True,
         )
 
@@ -258,16 +274,27 @@ class InvestorConsole:
         who: object = None,
     ) -> Order:
         """Release shares that `owner` has pledged to you (default: all)."""
-        values = {"owner": address_of(owner), "amount": _units(amount)}
-        return self._order(who, pledges.release, cluster_id=cluster_id, **values)
+        return self._order(
+            who,
+            pledges.release,
+            cluster_id=self._id(cluster_id),
+            owner=address_of(owner),
+            expired=None,
+            amount=_units(amount),
+        )
 
     @_verb("why_not(1, '0x…', '0x…', 250)")
     def why_not(
         self, cluster_id: ClusterName, sender: object, receiver: object, amount: Amount
     ) -> object:
         """Explain why shares cannot be transferred from one wallet to another now."""
-        values = {"owner": address_of(sender), "to": address_of(receiver), "amount": _units(amount)}
-        return self._runner().read(shares.check_transfer, cluster_id=cluster_id, **values)
+        return self._runner().read(
+            shares.check_transfer,
+            cluster_id=self._id(cluster_id),
+            owner=address_of(sender),
+            to=address_of(receiver),
+            amount=parse_quantity(amount, "amount"),
+        )
 
     @_verb("freeze(1, '0x…', 'case 7')")
     def freeze(
@@ -282,7 +309,7 @@ class InvestorConsole:
         return self._order(
             who,
             shares.create_freeze,
-            cluster_id=cluster_id,
+            cluster_id=self._id(cluster_id),
             wallet=address_of(holder),
             amount=_units(amount),
             whole=amount is None,
@@ -302,7 +329,7 @@ class InvestorConsole:
         return self._order(
             who,
             orders.recover,
-            cluster_id=cluster_id,
+            cluster_id=self._id(cluster_id),
             lost=address_of(lost),
             replacement=address_of(replacement),
             reference=Reference()(reference),
@@ -333,10 +360,10 @@ class InvestorConsole:
 
     @_verb("delegate(1)")
     def delegate(self, cluster_id: ClusterName, who: object = None, to: object = None) -> Order:
-        return self._signing(who).delegate(cluster_id, to and address_of(to))
+        return self._signing(who).delegate(cluster_id, address_of(to) if to else None)
 
     @_verb("propose(1, dismiss_operator='0x…')")
-    def propose(self, cluster_id: ClusterName, who: object = None, **options: object) -> Order:
+    def propose(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
         return self._signing(who).propose(cluster_id, **options)
 
     @_verb("vote(1, '0x1234abcd', 'for')")
@@ -362,7 +389,7 @@ class InvestorConsole:
         return self._signing(who).withdraw_bid(cluster_id)
 
     @_verb("refinance(1, rate_bps=900, …)")
-    def refinance(self, cluster_id: ClusterName, who: object = None, **options: object) -> Order:
+    def refinance(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
         return self._signing(who).refinance(cluster_id, **options)
 
     # -- the market --------------------------------------------------------------------------------
@@ -376,7 +403,9 @@ class InvestorConsole:
         if who is None:
             return self._reading().share_loans(cluster_id)
         borrower = address_of(who)
-        return self._runner().read(share_loans.view, cluster_id=cluster_id, borrower=borrower)
+        return self._runner().read(
+            share_loans.view, cluster_id=self._id(cluster_id), borrower=borrower
+        )
 
     # -- help and errors ---------------------------------------------------------------------------
 
@@ -409,8 +438,13 @@ class InvestorConsole:
     def _signing(self, who: object) -> PlatformClient:
         return PlatformClient(self._runner(account_of(self._or_me(who))))
 
-    def _order(self, who: object, verb: Verb, **values: object) -> Order:
-        return self._runner(account_of(self._or_me(who))).order(verb, **values)
+    def _order(
+        self, who: object, verb: Verb[_Options], /, *values: _Options.args, **named: _Options.kwargs
+    ) -> Order:
+        return self._runner(account_of(self._or_me(who))).order(verb, *values, **named)
+
+    def _id(self, cluster: ClusterName) -> int:
+        return self._runner().cluster_id(cluster)
 
     def _as_verb(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
         """Wrap a method as a verb, which sends orders, returns plain data, and prints errors."""
@@ -420,7 +454,7 @@ class InvestorConsole:
         def verb(*arguments: object, **options: object) -> Rows | Record | None:
             yes = has_own_yes or options.pop("yes", False)
             try:
-                with self._opened:
+                with self._opened, spelled_as("keywords"):
                     found = method(*arguments, **options)
                     if isinstance(found, Order):
                         may_ask = method.__name__ in _ALWAYS_ASK or is_at_terminal()
@@ -432,7 +466,7 @@ class InvestorConsole:
             except click.Abort:
                 self._print("Nothing more was sent.", "red")
             except click.ClickException as error:
-                self._print(error.format_message().replace("add --yes", "add yes=True"), "red")
+                self._print(error.format_message(), "red")
             except Exception as error:
                 if (message := describe_error(error)) is None:
                     raise

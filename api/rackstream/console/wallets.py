@@ -5,12 +5,12 @@ from __future__ import annotations
 from ape import accounts
 from ape.api import AccountAPI
 
-from rackstream.cli.ape_bridge import load_account
 from rackstream.deployment.network import connected_chain_id, node_url
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput
 from rackstream.kit.cli import profiles
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.library.ape_bridge import load_account
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 
 def default_account() -> str:
@@ -25,14 +25,14 @@ def default_account() -> str:
     return "TEST::0"
 
 
-def address_of(who: object) -> str:
+def address_of(who: object) -> Address:
     """Resolve an address, alias or ape account to an address. Raises InvalidInput."""
     address = getattr(who, "address", None)
     if address is not None:
-        return str(address)
+        return Address(address)
     if isinstance(who, str) and not who.startswith("0x"):
-        return str(load_account(who).address)
-    return str(parse_address(who, "who"))
+        return Address(load_account(who).address)
+    return parse_address(who, "who")
 
 
 def sender_for(who: object, owner: str, sender: object) -> AccountAPI:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
+import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -20,7 +20,6 @@ from rich.console import Console
 
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.chain.simulation import simulate
 from rackstream.errors import (
     Conflict,
     ContractReverted,
@@ -28,10 +27,11 @@ from rackstream.errors import (
     RackstreamError,
     TransactionRefused,
 )
-from rackstream.kit.cli.connection import Connection
+from rackstream.kit.cli.connection import Connection, require_present
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.run import Mode, Run, perform, printable
+from rackstream.option_names import spelled_as
 
 Action = Callable[[Run], Awaitable[None]]
 
@@ -64,11 +64,50 @@ class PausingRun(Run):
     async def accept(self, plan: Plan) -> None:
         if not self.has_accepted(plan.terms):
             await self._pause(plan)
-            # Simulate again, so that no approval is sent if the next step would now fail.
-            await self.wait_for_pending()
-            if not plan.is_independent:
-                await simulate(self.platform, plan.steps, self.address)
+            await require_present(self.platform)
+            await self.require_current(plan)
         await super().accept(plan)
+
+
+class Loop:
+    """An event loop that runs only while a caller waits for it, for one thread at a time."""
+
+    def __init__(self) -> None:
+        self.events = asyncio.new_event_loop()
+        self._lock = threading.RLock()
+
+    @contextmanager
+    def turn(self) -> Iterator[None]:
+        """Keep other threads out during the `with` block. Raises Conflict if the loop is closed."""
+        with self._lock:
+            if self.events.is_closed():
+                raise Conflict("the connection is closed")
+            yield
+
+    def wait_for(self, work: Awaitable[object]) -> None:
+        """Run the loop until `work` is done. Uses a second thread if this thread already runs an
+        event loop, as in a notebook."""
+        if not _has_running_loop():
+            self.events.run_until_complete(work)
+            return
+        with ThreadPoolExecutor(1) as thread:
+            running = thread.submit(self.events.run_until_complete, work)
+            try:
+                running.result()
+            except KeyboardInterrupt:
+                if not running.done():
+                    self.events.call_soon_threadsafe(self.events.stop)
+                raise
+
+    def close(self) -> None:
+        """Cancel all paused commands, close their connections, and close the event loop."""
+        with self.turn():
+            if tasks := asyncio.all_tasks(self.events):
+                for task in tasks:
+                    task.cancel()
+                self.wait_for(asyncio.wait(tasks))
+            self.wait_for(self.events.shutdown_asyncgens())
+            self.events.close()
 
 
 class Call:
@@ -82,7 +121,7 @@ class Call:
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        loop: Loop,
         connection: Connection,
         output: Console | None,
         needs: Needs,
@@ -90,12 +129,14 @@ class Call:
     ) -> None:
         self._loop = loop
         self.question: Plan | None = None
-        self._asked: asyncio.Future[None] = loop.create_future()
-        self._answered: asyncio.Future[None] = loop.create_future()
+        self._asked: asyncio.Future[None] = loop.events.create_future()
+        self._answered: asyncio.Future[None] = loop.events.create_future()
         mode = Mode(yes=True, output=output or Console(quiet=True))
         warn = partial(output.print, markup=False, soft_wrap=True) if output else _log.warning
-        self._task = loop.create_task(perform(connection, mode, needs, action, warn, self._new_run))
-        self.resume()
+        with loop.turn(), spelled_as("keywords"):
+            work = perform(connection, mode, needs, action, warn, self._new_run)
+            self._task = loop.events.create_task(work)
+            self.resume()
         if output is None and needs.signer is None:
             for warning in self.run.warnings:
                 _log.warning(warning)
@@ -105,24 +146,25 @@ class Call:
         return self.run
 
     async def _pause(self, plan: Plan) -> None:
-        self.question, self._answered = plan, self._loop.create_future()
+        self.question = plan
+        self._answered = self._loop.events.create_future()
         self._asked.set_result(None)
         await self._answered
 
     def resume(self) -> None:
         """Run the command until it needs confirmation or ends. Raises the command's error."""
-        if self._loop.is_closed():
-            raise Conflict("the connection is closed")
-        self.question, self._asked = None, self._loop.create_future()
-        self._answered.set_result(None)
-        waited: list[asyncio.Future[Any]] = [self._task, self._asked]
-        try:
-            wait_for(self._loop, asyncio.wait(waited, return_when=asyncio.FIRST_COMPLETED))
-        except BaseException:
-            # After Ctrl-C, the verb must not go on sending during the caller's next call.
-            self._task.cancel()
-            wait_for(self._loop, asyncio.wait([self._task]))
-            raise
+        with self._loop.turn():
+            self.question = None
+            self._asked = self._loop.events.create_future()
+            self._answered.set_result(None)
+            waited: list[asyncio.Future[Any]] = [self._task, self._asked]
+            try:
+                self._loop.wait_for(asyncio.wait(waited, return_when=asyncio.FIRST_COMPLETED))
+            except BaseException:
+                # After Ctrl-C, the verb must not go on sending during the caller's next call.
+                self._task.cancel()
+                self._loop.wait_for(asyncio.wait([self._task]))
+                raise
         if self._task.done():
             with library_errors():
                 self._task.result()
@@ -131,33 +173,7 @@ class Call:
         """Cancel a paused command. Its connection is closed when the event loop next runs."""
         self.question = None
         with suppress(RuntimeError):  # The loop is closed, and so is the verb.
-            self._loop.call_soon_threadsafe(self._task.cancel)
-
-
-def wait_for(loop: asyncio.AbstractEventLoop, work: Awaitable[object]) -> None:
-    """Run `loop` until `work` is done. Uses a second thread if this thread already runs an event
-    loop, as in a notebook."""
-    if not _has_running_loop():
-        loop.run_until_complete(work)
-        return
-    with ThreadPoolExecutor(1) as thread:
-        running = thread.submit(loop.run_until_complete, work)
-        try:
-            running.result()
-        except KeyboardInterrupt:
-            if not running.done():
-                loop.call_soon_threadsafe(loop.stop)
-            raise
-
-
-def close_loop(loop: asyncio.AbstractEventLoop) -> None:
-    """Cancel all paused commands, close their connections, and close the event loop."""
-    if tasks := asyncio.all_tasks(loop):
-        for task in tasks:
-            task.cancel()
-        wait_for(loop, asyncio.wait(tasks))
-    wait_for(loop, loop.shutdown_asyncgens())
-    loop.close()
+            self._loop.events.call_soon_threadsafe(self._task.cancel)
 
 
 def _has_running_loop() -> bool:
@@ -169,30 +185,20 @@ def _has_running_loop() -> bool:
 
 @contextmanager
 def library_errors() -> Iterator[None]:
-    """Convert a command's errors to RackstreamError. Flags in messages become Python keywords."""
+    """Convert a command's errors to RackstreamError. Messages name keywords, not flags."""
     try:
-        yield
+        with spelled_as("keywords"):
+            yield
     except click.Abort:
         raise RackstreamError("interrupted: nothing more was sent") from None
     except click.ClickException as error:
         kind = InvalidInput if isinstance(error, click.UsageError) else RackstreamError
-        raise kind(_with_keywords(error.format_message())) from error
+        raise kind(error.format_message()) from error
     except ContractReverted as revert:
         raise TransactionRefused(str(describe_error(revert)), value=revert.name) from revert
-    except RackstreamError as error:
-        error.message = re.sub(r"(?i)(add) --again", r"\1 again=True", error.message)
-        error.args = (error.message,)
+    except RackstreamError:
         raise
     except Exception as error:
         if (message := describe_error(error)) is None:
             raise
         raise RackstreamError(message) from error
-
-
-def _with_keywords(message: str) -> str:
-    """Rewrite flags such as `--min-shares` as `min_shares`. Text in backticks is left alone."""
-    return re.sub(
-        r"`[^`]*`|--([a-z][a-z-]*)",
-        lambda found: found[1].replace("-", "_") if found[1] else found[0],
-        message,
-    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -10,18 +11,20 @@ from typing import TYPE_CHECKING, Any
 
 from rackstream.chain.deployments import DIRECTORY
 from rackstream.chain.signer import KeySigner, Signer
-from rackstream.cli.deploy import deploy as deploy_verb
 from rackstream.errors import ConfigurationError, Malformed
 from rackstream.features.notices.reader import read_terms
+from rackstream.features.platform import deploy_command
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.connection import Connection, choose_connection
 from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import standard_output
+from rackstream.library import values
 from rackstream.library.calls import library_errors
 from rackstream.library.orders import NewTerms
 from rackstream.library.platform_client import PlatformClient
-from rackstream.library.runner import Runner, parse
-from rackstream.types import Address
+from rackstream.library.runner import Runner
+from rackstream.library.values import AccountName, Count, each, keywords, optional
+from rackstream.types import DISPUTE_WINDOW_SECONDS, Address
 
 if TYPE_CHECKING:
     from web3 import Web3
@@ -54,23 +57,51 @@ def connect(
     return PlatformClient(runner, _as_web3(node))
 
 
+@keywords(kyc_provider="kyc_providers", dispute_window_seconds="dispute_window")
 def deploy(
     node: object = None,
     *,
     account: object = None,
     deployments: str | Path | None = None,
     verbose: bool = False,
-    **options: object,
+    stablecoin: AccountName | None = None,
+    test_dollar: bool = False,
+    dispute_window: Count = DISPUTE_WINDOW_SECONDS,
+    discard_record: bool = False,
+    unreleased: bool = False,
+    kyc_providers: AccountName | Sequence[AccountName] = (),
+    admin: AccountName | None = None,
+    registrar: AccountName | None = None,
+    guardian: AccountName | None = None,
+    compliance: AccountName | None = None,
+    oracle_admin: AccountName | None = None,
+    arbiter: AccountName | None = None,
 ) -> PlatformClient:
     """Deploy the contracts without asking for confirmation, write their record, and connect.
 
     If a record exists, this finishes or verifies that deployment instead of making another.
-    `options` are the flags of `rackstream platform deploy`, such as `admin="0x…"` or
-    `test_dollar=True`. `verbose` prints each step. The other arguments are those of `connect`.
+    `node`, `account` and `deployments` are as in `connect`, and `verbose` prints each step. The
+    other keywords are the flags of `rackstream platform deploy`.
     """
     connection = _connection(node, account, deployments)
     with closing(Runner(connection, standard_output() if verbose else None)) as runner:
-        order = runner.order(deploy_verb, **parse(deploy_verb, **options))
+        order = runner.order(
+            deploy_command.deploy,
+            stablecoin=optional(values.address, "stablecoin", stablecoin),
+            dispute_window_seconds=values.count(
+                "dispute_window", dispute_window, deploy_command.DISPUTE_WINDOWS
+            ),
+            test_dollar=values.switch("test_dollar", test_dollar),
+            discard_record=values.switch("discard_record", discard_record),
+            unreleased=values.switch("unreleased", unreleased),
+            kyc_providers=each(values.address, "kyc_providers", kyc_providers),
+            admin=optional(values.address, "admin", admin),
+            registrar=optional(values.address, "registrar", registrar),
+            guardian=optional(values.address, "guardian", guardian),
+            compliance=optional(values.address, "compliance", compliance),
+            oracle_admin=optional(values.address, "oracle_admin", oracle_admin),
+            arbiter=optional(values.address, "arbiter", arbiter),
+        )
         while True:
             with suppress(NewTerms):
                 order.send()
@@ -86,7 +117,7 @@ async def _check_account(run: Run) -> Address | None:
 def _connection(node: Any, account: object, deployments: str | Path | None) -> Connection:
     folder = None if deployments is None else str(deployments)
     if hasattr(node, "network_choice"):
-        from rackstream.cli.ape_bridge import ape_connection
+        from rackstream.library.ape_bridge import ape_connection
 
         if node is not node.network_manager.active_provider:
             raise ConfigurationError("this provider is not the one that ape is connected to")
@@ -96,9 +127,13 @@ def _connection(node: Any, account: object, deployments: str | Path | None) -> C
         node = str(getattr(node.provider, "endpoint_uri", None) or "ipc://")
     if not isinstance(node, str | None):
         raise Malformed("node", node, "a URL, a profile’s name, a Web3 or ape’s provider")
-    url, profile = (node, None) if node and "://" in node else (None, node)
+    is_url = node is not None and "://" in node
     chosen = choose_connection(
-        profile=profile, rpc_url=url, network=None, deployments=folder, account=None
+        profile=None if is_url else node,
+        rpc_url=node if is_url else None,
+        network=None,
+        deployments=folder,
+        account=None,
     )
     return replace(chosen, account=_signer(account) or chosen.account, read_notices=read_terms)
 

@@ -10,12 +10,11 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, NotFound
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.library.runner import find_cluster
 from rackstream.types import Address
 
 
 async def find_contract(
-    platform: Platform, name: str, cluster: object, address: str | None
+    platform: Platform, name: str, cluster: int | None, address: str | None
 ) -> tuple[Address, Sequence[AbiEntry]]:
     """Find a contract's address and the ABI of its release. Raises InvalidInput or NotFound."""
     releases = platform.releases
@@ -26,9 +25,9 @@ async def find_contract(
     if address is not None:
         found = parse_address(address, "address")
     elif name == SHARE and cluster is not None:
-        found = (await platform.share(await find_cluster(platform, cluster))).address
+        found = (await platform.share(cluster)).address
     elif name == "Vehicle" and cluster is not None:
-        found = (await vehicle_of(platform, await find_cluster(platform, cluster))).address
+        found = (await vehicle_of(platform, cluster)).address
     elif name in PER_CLUSTER:
         needed = "the cluster" if name in (SHARE, "Vehicle") else "its address"
         raise InvalidInput(f"each cluster has its own {name}: name {needed}", value=name)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 import weakref
 from collections.abc import Mapping, Sequence
@@ -51,17 +52,20 @@ class Order:
         self._call = call
         # Hold a reference, because the runner closes its connection when garbage-collected.
         self._runner = runner
-        self._is_sent = False
+        self._sending = threading.Lock()
+        self._refusal: Conflict | None = None
         self._shown_lines = 0
         self._read_question()
         weakref.finalize(self, call.abandon)
 
     def _read_question(self) -> None:
-        plan, lines = self._call.question or Plan(), self._call.run.lines
-        self.terms: Sequence[str] = list(plan.terms)
+        plan = self._call.question or Plan()
+        lines = self._call.run.lines
+        self.terms: Sequence[str] = list(plan.terms) or [step.text for step in plan.steps]
         self.warnings: Sequence[str] = [risk.term for risk in Review.of(plan).risks]
         self.transactions: Sequence[Step] = list(plan.steps)
-        self._text, self._shown_lines = "\n".join(lines[self._shown_lines :]), len(lines)
+        self._text = "\n".join(lines[self._shown_lines :])
+        self._shown_lines = len(lines)
         self._expires_at = time.time() + VALID_SECONDS
 
     def __repr__(self) -> str:
@@ -77,23 +81,29 @@ class Order:
 
         Raises:
             Conflict: `send` was called before, or the order is over ten minutes old.
+            OutOfDate: Another order has changed what this one was computed from.
             TransactionRefused: A contract no longer accepts the order.
             NewTerms: The first steps were sent. Review the next steps' terms, and call this again.
         """
-        if self._is_sent:
-            raise Conflict("this order was already sent: plan a new one to repeat it")
-        self._is_sent = True
-        if self.transactions:
-            if time.time() > self._expires_at:
-                self._call.abandon()
-                raise Conflict(
-                    f"this order is more than {VALID_SECONDS // 60} minutes old: plan it again",
-                    limit=VALID_SECONDS,
-                )
-            self._call.resume()
-        if self._call.question is not None:
-            self._is_sent = False
-            self._read_question()
-            raise NewTerms("the next steps have new terms: print the order, and send it again")
+        with self._sending:
+            if self._refusal is not None:
+                raise self._refusal
+            if self.transactions:
+                self._resume()
+            if self._call.question is not None:
+                self._refusal = None
+                self._read_question()
+                raise NewTerms("the next steps have new terms: print the order, and send it again")
+            self._refusal = Conflict("this order was already sent: plan a new one to repeat it")
         run = self._call.run
         return Outcome(self.sent, run.messages, with_integers(plain(run.result)))
+
+    def _resume(self) -> None:
+        if time.time() > self._expires_at:
+            self._call.abandon()
+            message = f"this order is more than {VALID_SECONDS // 60} minutes old: plan it again"
+            self._refusal = Conflict(message, limit=VALID_SECONDS)
+            raise self._refusal
+        # This stays if `resume` raises.
+        self._refusal = Conflict("sending this order has failed: `sent` lists what was mined")
+        self._call.resume()

@@ -5,7 +5,7 @@ Amounts are integers. Fields that end in `_usd6` count 10⁻⁶ dollars, and `un
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import ItemsView, KeysView, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Generic, Self, TypeVar
@@ -17,9 +17,9 @@ from rackstream.features.auctions.schemas import AuctionAnswer
 from rackstream.features.clusters.schemas import ClusterAnswer, ListedCluster
 from rackstream.features.income.schemas import PortfolioAnswer, WaterfallAnswer
 from rackstream.features.leases.schemas import ListedLease, ListedLeaseOffer
-from rackstream.features.loans.schemas import LoansAnswer
+from rackstream.features.loans.schemas import ListedLoan, LoansAnswer
 from rackstream.features.notices.schemas import ListedNotice, ListedProtection
-from rackstream.features.offerings.schemas import OfferingAnswer
+from rackstream.features.offerings.schemas import ListedOffering, OfferingAnswer
 from rackstream.features.outlooks.schemas import OutlookAnswer, PayersAnswer
 from rackstream.features.portfolios.schemas import (
     ListedEntry,
@@ -28,6 +28,8 @@ from rackstream.features.portfolios.schemas import (
     ValuationAnswer,
 )
 from rackstream.features.share_loans.schemas import ListedShareLoan, ListedShareLoanOffer
+from rackstream.features.trades.schemas import ListedShareOffer, ListedTrade
+from rackstream.features.votes.schemas import HolderProposal
 from rackstream.kit.cli.run import printable
 from rackstream.kit.cli.tables import standard_output
 from rackstream.schemas import Model
@@ -66,14 +68,34 @@ def with_integers(value: Any, key: str = "") -> Any:
     return int(value) if is_amount else value
 
 
+class Row(Model):
+    """An entry of a list. Its fields can also be read by key, so that pandas makes them columns."""
+
+    def keys(self) -> KeysView[str]:
+        return vars(self).keys()
+
+    def items(self) -> ItemsView[str, Any]:
+        return vars(self).items()
+
+    def __getitem__(self, name: str) -> Any:
+        return vars(self)[name]
+
+
+# Not a base class: iterating over a model gives pairs, and programs rely on that.
+Mapping.register(Row)
+
+
 class Rows(list[_Row], Generic[_Row]):
-    """A list that prints as a table. `pandas.DataFrame(map(dict, rows))` works."""
+    """A list that prints as a table. `pandas.DataFrame(rows)` works."""
 
     def __init__(self, kind: type[_Row], printout: Printout) -> None:
         super().__init__(map(kind.model_validate, printout.document))
         self.printout = printout
+        self._tabulated = list(self)
 
     def __repr__(self) -> str:
+        if self != self._tabulated:
+            return "\n".join(map(str, self)) or "[]"
         return str(self.printout)
 
 
@@ -98,7 +120,7 @@ class Result(Model):
     __str__ = __repr__
 
 
-class Cluster(ListedCluster):
+class Cluster(Row, ListedCluster):
     """A cluster with its market data. The ask is None if the sell offers total less than $1,000.
     The bid is None if the buy offers total less than $1,000."""
 
@@ -126,7 +148,35 @@ class ClusterDetails(Result, Cluster, ClusterAnswer):
     payers: PayersAnswer
 
 
-class Hour(Model):
+class ShareOffer(Row, ListedShareOffer):
+    """An open offer to sell or buy shares."""
+
+
+class Trade(Row, ListedTrade):
+    """A trade of shares."""
+
+
+class OfferingRow(Row, ListedOffering):
+    """An offering, as a list shows it."""
+
+
+class LoanRow(Row, ListedLoan):
+    """A loan to a cluster, as a list shows it."""
+
+
+class Proposal(Row, HolderProposal):
+    """A proposal for the holders' vote."""
+
+
+class Notice(Row, ListedNotice):
+    """Something that an account should know or do."""
+
+
+class Position(Row, ListedPosition):
+    """A holding, with its cost, value and gain."""
+
+
+class Hour(Row):
     """The oracle's final figures for one hour, where billable ≤ busy ≤ available ≤ contracted."""
 
     epoch: int
@@ -152,12 +202,12 @@ class Portfolio(Result, PortfolioAnswer):
     valuation: ValuationAnswer
     notices: list[ListedNotice]
     total: PositionAmounts
-    positions: list[ListedPosition]
+    positions: list[Position]
     trades: list[ListedEntry]
     leases: list[ListedLease]
 
 
-class Pledge(Model):
+class Pledge(Row):
     """A pledge of `amount` shares to `taker`. The income of `assigned` shares goes to `payee`. Both
     amounts are in 10⁻⁶ shares."""
 

@@ -6,14 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-import click
 from rich.table import Table
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
-from rackstream.kit.cli.options import InputFile, Wallet
 from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import money, numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
@@ -27,12 +25,6 @@ async def read(platform: Platform, owner: Address, year: int, zone: str) -> Inco
     return await StatementReader(platform).read(owner, Year(year, parse_zone(zone)))
 
 
-@click.argument("owner", type=Wallet(), required=False)
-@click.option("--year", type=int, required=True)
-@click.option("--zone", default="UTC")
-@click.option("--file", "path", type=InputFile())
-@click.option("--currency")
-@click.option("--rates", type=InputFile(), multiple=True)
 async def _show(
     run: Run,
     owner: Address | None,

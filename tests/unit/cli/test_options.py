@@ -11,7 +11,6 @@ from ape.exceptions import AccountsError, ContractLogicError
 from click.testing import CliRunner
 
 from rackstream.chain.roles import name_of
-from rackstream.cli.ape_bridge import load_account
 from rackstream.cli.legacy.run import old_command
 from rackstream.dev.demo.command import cli as demo
 from rackstream.dev.localnet.command import cli as up
@@ -22,6 +21,7 @@ from rackstream.kit.cli.accounts import UnknownAccount
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import PlainCommand
 from rackstream.kit.cli.options import SixDecimals, Wallet
+from rackstream.library.ape_bridge import load_account
 from tests.support.commands import Terminal
 
 OWN = "0x00000000000000000000000000000000000000AA"

@@ -219,7 +219,7 @@ def test_deploy__interrupted_before_the_roles__does_not_take_the_deployer_for_th
     monkeypatch.setattr(rollout, "_role_calls", Mock(side_effect=ConnectionError))
     with pytest.raises(ConnectionError):
         list(roll_out(deployer, role_holders, None, tmp_path))
-    monkeypatch.setattr("rackstream.cli.deploy.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.features.platform.deploy_command.LOCAL_CHAIN_ID", 1)
 
     refusal = Terminal(tmp_path).refused("platform deploy --guardian TEST::3")
 

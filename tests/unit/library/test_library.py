@@ -5,6 +5,7 @@ import gc
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import pytest
@@ -93,8 +94,78 @@ def test_send__old_order__is_refused(platform, place, monkeypatch):
     order, now = platform.buy(1, 200), time.time()
     monkeypatch.setattr(time, "time", lambda: now + 601)
 
-    with pytest.raises(Conflict, match="10 minutes old"):
+    for _ in range(2):
+        with pytest.raises(Conflict, match="10 minutes old"):
+            order.send()
+
+
+@pytest.mark.parametrize("allowance", [0, 950 * USD])
+@pytest.mark.parametrize("second", [{"dollars": 100, "price": 5}, {"shares": 200}])
+def test_send__other_offer_needs_the_allowance_meanwhile__is_refused(
+    platform, place, second, allowance
+):
+    place.post(place.ada)
+    place.coin.approve(place.market, allowance, sender=place.ben)
+    first = platform.buy(1, dollars=900, price="0.30")
+    stale = platform.buy(1, **second)
+    first.send()
+
+    with pytest.raises(rackstream.OutOfDate):
+        stale.send()
+
+    assert stale.sent == []
+    platform.buy(1, **second).send()
+    assert place.coin.allowance(place.ben, place.market) >= 900 * USD
+
+
+def test_send__two_sales_planned_side_by_side__the_second_is_refused(connect, place):
+    with connect(account=place.ada) as platform:
+        first, second = (platform.sell(1, 200, price=price) for price in (30, 31))
+        first.send()
+
+        assert first.terms
+        with pytest.raises(rackstream.OutOfDate):
+            second.send()
+
+
+def test_send__independent_orders_planned_side_by_side__sends_both(platform, place):
+    place.post(place.ada)
+    orders = [platform.buy(1, 200), platform.buy(1, dollars=100, price=5)]
+
+    for order in orders:
         order.send()
+
+    assert place.share.balanceOf(place.ben) == 200 * SHARE
+    assert place.coin.allowance(place.ben, place.market) == 100 * USD
+
+
+def test_verbs__called_from_several_threads__all_answer(platform):
+    with ThreadPoolExecutor(4) as threads:
+        found = list(threads.map(platform.uptime, [1] * 8))
+
+    assert [uptime.hours for uptime in found] == [[]] * 8
+
+
+def test_verb__chain_was_reset__says_so(platform):
+    authority = platform._runner.fetch(_origin)
+    chain.provider.set_code(authority, "0x")
+
+    with pytest.raises(rackstream.RackstreamError, match="another local chain"):
+        platform.clusters()
+
+
+async def _origin(run):
+    return run.platform.deployment.origin.address
+
+
+def test_rows__used_as_data__have_columns_and_name_their_cluster(platform):
+    import pandas as pd
+
+    rows = platform.clusters()
+
+    assert list(pd.DataFrame(rows)["symbol"]) == list(pd.DataFrame(map(dict, rows))["symbol"])
+    assert platform.cluster(rows.pop()).symbol == "RACK1"
+    assert str(rows) == "[]"
 
 
 def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
@@ -117,7 +188,7 @@ def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
         order.send()
 
     assert platform.portfolio().positions == []
-    assert not asyncio.all_tasks(platform._runner._loop)
+    assert not asyncio.all_tasks(platform._runner._loop.events)
 
 
 def test_order__dropped__releases_its_connection(platform, place):
@@ -127,7 +198,7 @@ def test_order__dropped__releases_its_connection(platform, place):
 
     platform.offers(1)
 
-    assert not asyncio.all_tasks(platform._runner._loop)
+    assert not asyncio.all_tasks(platform._runner._loop.events)
 
 
 async def test_claim__within_a_running_event_loop__pays(connect, place):
@@ -160,6 +231,13 @@ def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
         (lambda platform: platform.buy(1), InvalidInput, "either shares or dollars"),
         (lambda platform: platform.buy(1, dollars=0.1 + 0.2), InvalidInput, "a float is exact"),
         (lambda platform: platform.buy(1, 5, prize=3), InvalidInput, "price"),
+        (lambda platform: platform.buy(1, 5, again="no"), InvalidInput, "True or False"),
+        (lambda platform: platform.buy(1, 5, price=1, hours=721), InvalidInput, "1 to 720"),
+        (lambda platform: platform.buy(1, 5, min_shares=1), InvalidInput, "min_shares and taker"),
+        (lambda platform: platform.lend(1), InvalidInput, "either dollars or total"),
+        (lambda platform: platform.lend(1, total=20, rank=5), InvalidInput, "loan is 5"),
+        (lambda platform: platform.refinance(1), InvalidInput, "rate_bps needs a value"),
+        (lambda platform: platform.portfolio(currency="EUR"), InvalidInput, "with rates"),
         (lambda platform: platform.contract("Vault"), NotFound, "It has Auction, Authority"),
         (lambda platform: platform.contract("ClusterShare"), InvalidInput, "name the cluster"),
     ],

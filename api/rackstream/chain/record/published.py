@@ -31,6 +31,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import RecordMismatch, findings
 from rackstream.errors import ConfigurationError, DeploymentMalformed, DeploymentMissing, reason_of
+from rackstream.option_names import option
 from rackstream.redaction import host_of
 
 MAX_BYTES: Final = 16 * 1024 * 1024
@@ -62,7 +63,7 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
             raise ConfigurationError(
                 f"the deployment record cannot be downloaded from {host_of(url)}:"
                 f" {reason_of(error)}. Check the URL, or name a folder that has the record with"
-                " --deployments",
+                f" {option('deployments')}",
                 value=host_of(url),
             ) from error
         warn(f"{host_of(url)} does not answer; its last record is used")

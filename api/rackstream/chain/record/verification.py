@@ -19,6 +19,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentError, NodeRefused, Unavailable
+from rackstream.option_names import option
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 _AT_A_TIME: Final = 4
@@ -46,7 +47,7 @@ class RecordMismatch(DeploymentError):
             advice = (
                 "These contracts belong to no release, and their sources have changed since the"
                 " deployment. Check out the deployed sources, or start a new deployment in another"
-                " folder (--deployments)."
+                f" folder ({option('deployments')})."
             )
         else:
             advice = "No transaction was sent. Find out which is right before you continue."

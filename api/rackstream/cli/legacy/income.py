@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.cli import cluster_revenue, income
+from rackstream.cli import cluster_revenue
 from rackstream.cli.legacy.spelling import old, same, yes_option
 from rackstream.features.income import commands
+from rackstream.features.portfolios import claim_command
 from rackstream.kit.cli.options import Reference, SixDecimals, Wallet, cluster_option
 from rackstream.types import ClusterId
 
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from rackstream.types import Address
 
 pay = same("pay", commands.pay)
-claim = same("claim", income.claim)
+claim = same("claim", claim_command.claim)
 claim_capital = same("claim_capital", commands.claim_proceeds)
 withdraw_operating_cost = same("withdraw_operating_cost", commands.withdraw_costs)
 

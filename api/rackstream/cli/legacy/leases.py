@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from rackstream.cli.legacy.spelling import chosen_action, old, same, yes_option
 from rackstream.features.leases import commands
+from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.options import ID, InputFile, SixDecimals, UtcTime, Wallet
 
 if TYPE_CHECKING:
@@ -27,7 +29,7 @@ _ACTIONS: Final = {
     "end": ((), ()),
     "show": ((), ()),
 }
-_OF_A_LEASE: Final = {
+_OF_A_LEASE: Final[Mapping[str, Verb[...]]] = {
     "key": commands.set_key,
     "place": commands.assign,
     "transfer": commands.transfer,

@@ -12,12 +12,13 @@ import click
 from ape import chain
 
 from rackstream.cli import dev
-from rackstream.cli.deploy import deploy as deploy_verb
-from rackstream.cli.deploy import deploy_options
 from rackstream.cli.legacy.spelling import NetworkCommand, old, run_with_ape, same, yes_option
 from rackstream.cli.status import status as status_verb
 from rackstream.errors import InvalidInput
 from rackstream.features.platform import commands
+from rackstream.features.platform.deploy_command import deploy as deploy_verb
+from rackstream.features.platform.deploy_command import deploy_options
+from rackstream.option_names import spelled_as
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -40,7 +41,8 @@ def deploy_script(function: Callable[..., None]) -> click.Command:
     @wraps(function)
     def script(**options: object) -> None:
         try:
-            function(**options)
+            with spelled_as("flags"):
+                function(**options)
         except InvalidInput as error:
             # Unwrap click's usage error, which names the flags and exits with status 2.
             if isinstance(error.__cause__, click.UsageError):

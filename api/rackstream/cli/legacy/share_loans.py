@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from rackstream.cli.legacy.spelling import chosen_action, old, yes_option
 from rackstream.features.share_loans import commands
+from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.options import (
     SHARES,
     SixDecimals,
@@ -41,7 +43,7 @@ _ACTIONS: Final = {
     "pay_owed": ((), ()),
     "cluster": ((), ("borrower",)),
 }
-_VERBS: Final = {
+_VERBS: Final[Mapping[str, tuple[Verb[...], str]]] = {
     "offer": (commands.post_offer, "dollars"),
     "cancel": (commands.cancel, "offer"),
     "admit": (commands.admit, ""),
@@ -102,6 +104,7 @@ async def share_loan(run: Run, **given: Any) -> None:
     action = chosen_action(_ACTIONS, given)
     required, allowed = _ACTIONS[action]
     names = {name: name for name in (*required, *allowed)} | {"cluster": "cluster_id"}
+    verb: Verb[...]
     if action == "cluster":
         verb = commands.list_loans if given["borrower"] is None else commands.view
     else:

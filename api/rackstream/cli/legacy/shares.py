@@ -26,7 +26,7 @@ recover = same("recover", orders.recover)
 _from_option = click.option("--from", "owner", type=Wallet(), required=True, help="The sender.")
 
 
-def _options_of(verb: Verb, *, without: str | None = None) -> Callable[[Action], Action]:
+def _options_of(verb: Verb[...], *, without: str | None = None) -> Callable[[Action], Action]:
     """Return a decorator that adds `--cluster` and the options of `verb` to a legacy command."""
 
     def add(action: Action) -> Action:

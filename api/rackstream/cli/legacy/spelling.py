@@ -40,7 +40,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
     @staticmethod
     def find_signer(alias: str) -> Signer:
         """Resolve an alias with ape, for options of the type `Wallet`."""
-        from rackstream.cli import ape_bridge
+        from rackstream.library import ape_bridge
 
         return ape_bridge.find_signer(alias)
 
@@ -56,7 +56,7 @@ def old(name: str, *, signer: str | None = None) -> Callable[[Action], click.Com
 
 
 def same(
-    name: str, verb: Verb, *, asks: bool = False, flags: Mapping[str, str] | None = None
+    name: str, verb: Verb[...], *, asks: bool = False, flags: Mapping[str, str] | None = None
 ) -> click.Command:
     """Create a legacy command that runs `verb`. The options are the same, but positional arguments
     become options too: `CLUSTER` becomes `--cluster`, and `flags` names the others."""
@@ -107,9 +107,9 @@ def run_with_ape(
     yes: bool = True,
     **options: Any,
 ) -> None:
-    from rackstream.cli.ape_bridge import ape_connection
     from rackstream.kit.cli.failures import reported
     from rackstream.kit.cli.run import Mode, start
+    from rackstream.library.ape_bridge import ape_connection
 
     with reported() as report:
         connection = ape_connection(deployments, account)

@@ -28,8 +28,11 @@ if TYPE_CHECKING:
     from rackstream.domain.telemetry.gpu_set import GpuSet
     from rackstream.kit.cli.run import Run
 
-GPUS: Final = click.IntRange(1, 1_000_000)
-HOURS: Final = click.IntRange(1, 43_800)
+GPU_COUNTS: Final = (1, 1_000_000)
+LEASE_HOURS: Final = (1, 43_800)
+
+GPUS: Final = click.IntRange(*GPU_COUNTS)
+HOURS: Final = click.IntRange(*LEASE_HOURS)
 _MILLIONTHS_A_BPS: Final = 10_000
 
 _lease_argument = click.argument("lease_id", metavar="LEASE", type=ID)

@@ -22,6 +22,7 @@ from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.features.leases.reader.book import PostedLeaseOffer, read_book
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.option_names import option
 from rackstream.tls import tls_context
 from rackstream.types import (
     EPOCH_SECONDS,
@@ -113,7 +114,9 @@ async def plan_rental(
     posted = book.offer(offer_id)
     offer, contract = posted.offer, platform.get(Leases)
     if terms_hash not in (None, offer.terms_hash):
-        raise LeaseRefused("the file of --terms is not the document that the offer names")
+        raise LeaseRefused(
+            f"the file of {option('terms')} is not the document that the offer names"
+        )
     first = _default_start(posted, hours, now) if starts_at is None else _epoch_of(starts_at)
     until = first + hours
     _require_within_offer(posted, gpus, range(first, until), sender, now)

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
+WHOLE_SHARES: Final = (1, 2**48 - 1)
+
 offering: Final = Noun("offering", "Sell and buy a cluster’s shares before its GPUs are bought.")
 
 _file_option: Final = click.option(
@@ -94,7 +96,7 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
 @offering.sends("subscribe", signer="the account that pays")
 @cluster_argument
 @click.option(
-    "--shares", type=click.IntRange(1, 2**48 - 1), required=True, help="Number of whole shares."
+    "--shares", type=click.IntRange(*WHOLE_SHARES), required=True, help="Number of whole shares."
 )
 @click.option(
     "--investor", type=Wallet(), help="Who gets the shares and any refund. Default: the payer."
@@ -363,9 +365,10 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
     from rackstream.features.offerings import plans
 
     wanted = WantedPayment(amount, total)
-    returned = await plans.returned_by(run.platform, cluster_id, run.address)
-    if rest := wanted.rest(run, returned, "given {} back to this offering"):
-        await run.send(await plans.return_funds(run.platform, run.address, cluster_id, rest))
+    read_returned = partial(plans.returned_by, run.platform, cluster_id, run.address)
+    if rest := wanted.rest(run, await read_returned(), "given {} back to this offering"):
+        plan = await plans.return_funds(run.platform, run.address, cluster_id, rest)
+        await run.send(wanted.guard(plan, rest, read_returned))
         totals = await plans.offering_of(run.platform, cluster_id).totals_of(cluster_id)
         kept = totals.released_usd6 - totals.returned_usd6
         text = f"{price(rest)} given back; the supplier keeps {price(kept)}"

@@ -6,15 +6,17 @@ the account should have paid in all. Only the missing part is sent, so a retry i
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import click
 
 from rackstream.kit.cli.options import Function, SixDecimals
+from rackstream.option_names import option
 
 if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
     from rackstream.kit.cli.run import Run
 
 
@@ -39,7 +41,8 @@ class WantedPayment:
 
     def __post_init__(self) -> None:
         if (self.amount_usd6 is None) == (self.total_usd6 is None):
-            raise click.UsageError("give either --amount or --total")
+            amount = option("dollars", flag="--amount")
+            raise click.UsageError(f"give either {amount} or {option('total')}")
         if not (self.amount_usd6 or self.total_usd6):
             raise click.UsageError("the amount is 0, must be at least 0.000001")
 
@@ -56,9 +59,20 @@ class WantedPayment:
             if run.had_pending:
                 raise click.ClickException(
                     f"a transaction of {run.address} was pending, and could be this payment. It is"
-                    " mined now. Nothing was sent: run this again to pay once more, or use --total"
+                    " mined now. Nothing was sent: run this again to pay once more, or use"
+                    f" {option('total')}"
                 )
             return self.amount_usd6 or 0
         if paid_usd6 >= self.total_usd6:
             run.say(f"nothing sent: the total of {price(self.total_usd6)} is reached")
         return max(self.total_usd6 - paid_usd6, 0)
+
+    def guard(self, plan: Plan, usd6: int, read_paid: Callable[[], Awaitable[int]]) -> Plan:
+        """Stop a plan that pays `usd6` from exceeding the total, if the account pays meanwhile."""
+        from rackstream.chain.plan import OutOfDate
+
+        async def recheck() -> None:
+            if self.total_usd6 is not None and await read_paid() + usd6 > self.total_usd6:
+                raise OutOfDate("your account has made another payment towards this total")
+
+        return replace(plan, recheck=recheck)

@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import compress
 from typing import Final
 
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -37,6 +37,7 @@ def offering_of(platform: Platform, cluster_id: int) -> Offering:
     return offering
 
 
+@rechecked
 async def subscribe(
     platform: Platform,
     sender: Address,

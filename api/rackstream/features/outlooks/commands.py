@@ -53,7 +53,7 @@ def _show_file(path: Path, is_json: bool, typed: dict[str, object]) -> None:
         standard_output().print(*tables.outlook_parts(outlook), sep="\n", highlight=False)
 
 
-class _OutlookVerb(Verb):
+class _OutlookVerb(Verb[...]):
     """The outlook command. If `--file` is given, it does not connect to a chain."""
 
     def invoke(self, ctx: click.Context) -> None:

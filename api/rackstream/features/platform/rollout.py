@@ -24,6 +24,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import DeploymentError
 from rackstream.formatting import duration
+from rackstream.option_names import option, switch
 from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
 
 ROLES: Final = {
@@ -87,22 +88,23 @@ async def choose_stablecoin(platform: Platform, named: Address | None, test_doll
     recorded = deployment.stablecoin
     if named is not None:
         if not await platform.client.code_at(named):
-            raise DeploymentError(f"--stablecoin {named}: no contract at this address")
+            raise DeploymentError(f"{option('stablecoin')} {named}: no contract at this address")
         if recorded not in (None, named):
             raise DeploymentError(
-                f"--stablecoin is {named}, but this deployment's recorded stablecoin is {recorded}"
+                f"{option('stablecoin')} is {named}, but this deployment's recorded stablecoin"
+                f" is {recorded}"
             )
         platform.deployment = replace(deployment, stablecoin=named)
     elif test_dollar:
-        require_test_network(chain_id, "Name the stablecoin with --stablecoin")
+        require_test_network(chain_id, f"Name the stablecoin with {option('stablecoin')}")
         if recorded is not None and not deployment.is_test_money:
             raise DeploymentError(
                 f"this deployment's recorded stablecoin is {recorded}, not a test dollar"
             )
     elif recorded is None and chain_id != LOCAL_CHAIN_ID:
         raise DeploymentError(
-            f"chain {chain_id} is not local: --stablecoin is required, or --test-dollar on a test"
-            " network"
+            f"chain {chain_id} is not local: {option('stablecoin')} is required, or"
+            f" {switch('test_dollar')} on a test network"
         )
 
 

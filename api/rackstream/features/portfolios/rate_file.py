@@ -15,6 +15,7 @@ from typing import Final
 from rackstream.errors import InvalidInput, Malformed, TableRefused
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import UNIT
+from rackstream.option_names import option
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import shown
@@ -51,7 +52,7 @@ def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") ->
     if not files:
         raise InvalidInput(
             f"{code} needs a file of daily rates, such as the ECB's eurofxref-hist.zip: name it"
-            " with --rates",
+            f" with {option('rates')}",
             value=code,
         )
     for path in files:

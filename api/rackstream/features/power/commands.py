@@ -85,7 +85,7 @@ _prices_option = click.option(
 @start_option()
 @end_option()
 @bill_options
-async def bill(run: Run, cluster_id: int, **options: Any) -> None:
+async def bill(run: Run, /, cluster_id: int, **options: Any) -> None:
     """Compare what the cluster paid for electricity with the supplier's hourly prices."""
     await _show_bill(run, cluster_id, **options)
 
@@ -96,7 +96,7 @@ async def bill(run: Run, cluster_id: int, **options: Any) -> None:
 @start_option()
 @end_option()
 @bill_options
-async def pay(run: Run, cluster_id: int, **options: Any) -> None:
+async def pay(run: Run, /, cluster_id: int, **options: Any) -> None:
     """Refund what the cluster paid for electricity above its power supplier's prices. No hour is
     refunded twice."""
     from rackstream.features.power.reader import REBATE, Payment

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 
 from rackstream.chain import roles
 from rackstream.chain.contract_accounts import with_delegation
-from rackstream.chain.plan import Plan, Step
+from rackstream.chain.plan import Plan, Step, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Attestation
@@ -86,6 +86,7 @@ async def revoke(
 # -- issuing and limits ---------------------------------------------------------------------------
 
 
+@rechecked
 async def issue(
     platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
 ) -> Plan:

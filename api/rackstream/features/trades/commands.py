@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final, TypedDict, Unpack
 
 import click
 
@@ -16,6 +16,7 @@ from rackstream.kit.cli.options import (
     cluster_argument,
     option_group,
 )
+from rackstream.option_names import option
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
 
 TRADES_SHOWN: Final = 20
 
-_DEFAULT_HOURS: Final = 24
+DEFAULT_HOURS: Final = 24
+OFFER_HOURS: Final = (1, 720)
 
 trade = Noun("trade", "Buy and sell shares.")
 
@@ -57,6 +59,19 @@ async def list_market(
     )
 
 
+class TradeTerms(TypedDict):
+    """The options of `buy` and `sell`, in 10⁻⁶ shares and 10⁻⁶ dollars."""
+
+    cluster_id: int
+    shares: int | None
+    dollars: int | None
+    price: int | None
+    hours: int
+    min_shares: int | None
+    taker: Address | None
+    again: bool
+
+
 _offer_options = option_group(
     cluster_argument,
     click.option("--shares", type=SHARES, help="How many."),
@@ -68,8 +83,8 @@ _offer_options = option_group(
     ),
     click.option(
         "--hours",
-        type=click.IntRange(1, 720),
-        default=_DEFAULT_HOURS,
+        type=click.IntRange(*OFFER_HOURS),
+        default=DEFAULT_HOURS,
         show_default=True,
         help="How long the offer is open.",
     ),
@@ -81,7 +96,7 @@ _offer_options = option_group(
 
 @trade.sends("sell", signer="the seller")
 @_offer_options
-async def sell(run: Run, **terms: Any) -> None:
+async def sell(run: Run, **terms: Unpack[TradeTerms]) -> None:
     """Sell shares now, to the best offers. With --price, post an offer of your own.
 
     Offered shares stay in your wallet until somebody takes the offer.
@@ -91,7 +106,7 @@ async def sell(run: Run, **terms: Any) -> None:
 
 @trade.sends("buy", signer="the buyer")
 @_offer_options
-async def buy(run: Run, **terms: Any) -> None:
+async def buy(run: Run, **terms: Unpack[TradeTerms]) -> None:
     """Buy shares now, from the best offers. With --price, post an offer of your own.
 
     Offered dollars stay in your wallet until somebody takes the offer.
@@ -136,15 +151,18 @@ async def _trade(
     from rackstream.features.trades.plans import OfferDraft
 
     if (shares is None) == (dollars is None):
-        raise click.UsageError("give either --shares or --dollars")
+        raise click.UsageError(f"give either {option('shares')} or {option('dollars')}")
     amount = shares or dollars or 0
     if price is not None:
         units = amount if dollars is None else amount * UNIT // (price or 1)
         draft = OfferDraft(cluster_id, is_sale, units, price, hours, min_shares or 0, taker)
         await _send(run, await _planner(run).post(run.address, draft), again)
         return
-    if min_shares or taker or hours != _DEFAULT_HOURS:
-        raise click.UsageError("--hours, --min-shares and --taker are for an offer: add --price")
+    if min_shares or taker or hours != DEFAULT_HOURS:
+        raise click.UsageError(
+            f"{option('hours')}, {option('min_shares')} and {option('taker')} are for an offer:"
+            f" add {option('price')}"
+        )
     order = Order(cluster_id, not is_sale, amount, is_in_dollars=dollars is not None)
     plan, takes = await _planner(run).order(run.address, order)
     for event in (await run.send(plan, again=again)).events(run.platform.contract("ShareMarket")):

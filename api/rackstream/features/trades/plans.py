@@ -16,7 +16,7 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Recheck, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import Conflict, ContractReverted, NotFound, UndecodableAnswer
@@ -116,6 +116,7 @@ class TradePlanner:
             invests_in=[offer.cluster_id],
             party=None if offer.is_sale else "holders",
             summary=words.summarise_offer(offer),
+            recheck=self._recheck(maker, [(offer, offer.shares)], approval),
         )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
@@ -150,6 +151,7 @@ class TradePlanner:
             summary=words.summarise_trade(
                 terms.cluster_id, units, terms.quote_usd6(units), buys=terms.is_sale
             ),
+            recheck=self._recheck(taker, [(terms, units)], approval),
         )
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
@@ -185,8 +187,11 @@ class TradePlanner:
             *(f"A better offer is left out. {refusal.message}" for refusal in refusals[:1]),
             words.describe_order(order, takes),
         ]
+        steps = await self.steps(taker, takes)
+        approval = steps[0] if steps[0].is_approval else None
+        trades = [(take.offer.terms, take.units) for take in takes]
         plan = Plan(
-            await self.steps(taker, takes),
+            steps,
             terms,
             done_before=await self._ordered_before(book, taker, order, now),
             invests_in=[cluster_id],
@@ -194,6 +199,7 @@ class TradePlanner:
             summary=words.summarise_trade(
                 cluster_id, units_of(takes), cost_of(takes), buys=order.is_purchase
             ),
+            recheck=self._recheck(taker, trades, approval),
         )
         return plan, takes
 
@@ -284,15 +290,48 @@ class TradePlanner:
     ) -> Step | None:
         if offer.is_sale != (account == offer.maker):
             return await self._dollar_approval(account, offer.quote_usd6(units))
-        sales = await self._open_offers(account, now, is_sale=True)
-        offered = sum(other.left for other in sales if other.terms.cluster_id == offer.cluster_id)
+        offered = await self._offered_units(account, offer.cluster_id, now)
         return await self._allow(account, share, units, offered, share_count)
 
     async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
         """Build an approval, if needed, that covers both this cost and the buyer's open bids."""
-        bids = await self._open_offers(buyer, await self._platform.now(), is_sale=False)
-        offered = sum(bid.terms.quote_usd6(bid.left) for bid in bids)
+        offered = await self._offered_usd6(buyer, await self._platform.now())
         return await self._allow(buyer, self._coin, cost_usd6, offered, price)
+
+    def _recheck(
+        self, account: Address, trades: Sequence[tuple[ShareOffer, int]], approval: Step | None
+    ) -> Recheck:
+        """Build the check that the allowance will cover these trades and all open offers. An
+        approval replaces the one before it, which a newer offer of the account may need."""
+        first, _ = trades[0]
+        sells = first.is_sale == (account == first.maker)
+
+        async def recheck() -> None:
+            now = await self._platform.now()
+            token: ClusterShare | Stablecoin = self._coin
+            if sells:
+                token = await self._platform.share(first.cluster_id)
+                offered = await self._offered_units(account, first.cluster_id, now)
+                needed = sum(units for _, units in trades)
+            else:
+                offered = await self._offered_usd6(account, now)
+                needed = sum(offer.quote_usd6(units) for offer, units in trades)
+            if approval is None:
+                allowed = await token.read("allowance", account, self.market.address)
+            else:
+                allowed = approval.approved_amount
+            if allowed < offered + needed:
+                raise OutOfDate("another order of yours has changed the allowance that it needs")
+
+        return recheck
+
+    async def _offered_units(self, seller: Address, cluster_id: int, now: int) -> int:
+        sales = await self._open_offers(seller, now, is_sale=True)
+        return sum(sale.left for sale in sales if sale.terms.cluster_id == cluster_id)
+
+    async def _offered_usd6(self, buyer: Address, now: int) -> int:
+        bids = await self._open_offers(buyer, now, is_sale=False)
+        return sum(bid.terms.quote_usd6(bid.left) for bid in bids)
 
     async def _open_offers(
         self, maker: Address, now: int, *, is_sale: bool

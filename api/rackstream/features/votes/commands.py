@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -15,11 +15,14 @@ from rackstream.features.loans.commands.consents import (
 )
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import DOCUMENT_HELP, Reference, Wallet, cluster_argument
+from rackstream.option_names import option
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
     from rackstream.chain.signer import Sent
     from rackstream.kit.cli.run import Run
+
+CHOICES: Final = ("for", "against", "abstain")
 
 vote = Noun("vote", "Vote with your shares: replace operator or sponsor, and answer changes.")
 
@@ -92,6 +95,7 @@ async def undelegate(run: Run, cluster_id: int) -> None:
 @click.option("--text", default="", help="Your reasons. Voters see them below what the calls do.")
 async def propose(
     run: Run,
+    /,
     cluster_id: int,
     agree: Sequence[str],
     object_to: Sequence[str],
@@ -118,7 +122,9 @@ async def propose(
     if trustee is not None:
         wanted.append(plans.TrusteeRequest(trustee, document or bytes(32)))
     if not wanted:
-        raise click.UsageError("give at least one change, such as --dismiss-operator or --agree")
+        raise click.UsageError(
+            f"give at least one change, such as {option('dismiss_operator')} or {option('agree')}"
+        )
     planner = partial(plans.propose, run.platform, run.address, cluster_id, wanted, text)
     _say_outcome(run, await run.send(planner))
 
@@ -126,7 +132,7 @@ async def propose(
 @vote.sends("cast", signer="a holder, or its delegate")
 @cluster_argument
 @_proposal_argument
-@click.argument("choice", type=click.Choice(["for", "against", "abstain"]))
+@click.argument("choice", type=click.Choice(CHOICES))
 async def cast(run: Run, cluster_id: int, proposal: str, choice: str) -> None:
     """Vote on a proposal. PROPOSAL is its id, as `vote list` shows it."""
     from rackstream.features.votes import plans

@@ -20,9 +20,11 @@ from rackstream.config_files import read_text
 from rackstream.domain.signing.codec import to_address
 from rackstream.errors import KeyRefused, NotFound
 from rackstream.keys import WELL_KNOWN_ACCOUNTS, well_known_key
+from rackstream.option_names import uses_keywords
 from rackstream.types import Address
 
 _TEST_ALIAS: Final = re.compile(r"TEST::(\d{1,2})")
+_NOT_AN_ALIAS: Final = "an account that signs is named by its alias, not by an address or key."
 
 
 class UnknownAccount(NotFound):
@@ -30,13 +32,13 @@ class UnknownAccount(NotFound):
 
     def __init__(self, alias: str) -> None:
         # A private key that was pasted by mistake must not reach the terminal's log.
-        is_hex = re.fullmatch(r"(0x)?[0-9a-fA-F]{40,}", alias)
-        super().__init__(
-            "an account that signs is named by its alias, not by an address or key. For an address"
-            " without its key, use --from"
-            if is_hex
-            else f"account {alias!r} not found: `rackstream account list` shows all accounts"
-        )
+        if not re.fullmatch(r"(0x)?[0-9a-fA-F]{40,}", alias):
+            message = f"account {alias!r} not found: `rackstream account list` shows all accounts"
+        elif uses_keywords():
+            message = f"{_NOT_AN_ALIAS} For a key, pass eth_account.Account.from_key(key)"
+        else:
+            message = f"{_NOT_AN_ALIAS} For an address without its key, use --from"
+        super().__init__(message)
 
 
 def folder() -> Path:

@@ -26,6 +26,7 @@ from rackstream.chain.signer import Signer
 from rackstream.errors import ConfigurationError, DeploymentMissing, WrongChain
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.needs import Check
+from rackstream.option_names import option
 from rackstream.types import LOCAL_CHAIN_ID
 
 _HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
@@ -162,7 +163,9 @@ async def open_platform(
         created = max((contract.block for contract in deployment.released.values()), default=0)
         if client.is_public and abs(client.newest - created) <= MAX_LAG.min_blocks:
             client.expect(created)
-        if check != "none":
+        if check == "presence":
+            await require_present(platform)
+        elif check != "none":
             require_deployed(platform, path)
             await verification.verify(platform, path, sources=check == "sources")
             if deployment.money_note is not None:
@@ -173,14 +176,23 @@ async def open_platform(
     return platform
 
 
+async def require_present(platform: Platform) -> None:
+    """Raise OtherLocalChain if a local chain was reset, and has lost the deployment."""
+    origin = platform.deployment.origin
+    if platform.chain_id != LOCAL_CHAIN_ID or origin is None:
+        return
+    if not await platform.client.code_at(origin.address):
+        raise verification.OtherLocalChain("the record", len(platform.deployment.released))
+
+
 def require_deployed(platform: Platform, path: Path) -> None:
     """Raise DeploymentMissing unless the record at `path` has a complete deployment."""
     if not platform.deployment.contracts:
         raise DeploymentMissing(
             platform.chain_id,
             f"no record {path}",
-            "Name the record's folder or URL with --deployments, or deploy the contracts:"
-            " `rackstream platform deploy`",
+            f"Name the record's folder or URL with {option('deployments')}, or deploy the"
+            " contracts: `rackstream platform deploy`",
         )
     platform.releases.require_complete()
 

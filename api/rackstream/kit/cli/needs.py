@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-Check = Literal["code", "sources", "none"]
-"""How thoroughly the deployment record is compared with the chain before a command runs."""
+Check = Literal["code", "sources", "presence", "none"]
+"""How thoroughly the deployment record is compared with the chain before a command runs.
+"presence" is for a record that was verified before: it only finds a local chain that was reset."""
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec
 
 import click
 
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
 
 Action = Callable[..., Awaitable[None]]
+
+_Options = ParamSpec("_Options")
 
 READ_NOTICES: Final = "rackstream.read_notices"
 """The key of `read_notices` in click's `ctx.meta`. The usual place, `ctx.obj`, is taken by ape."""
@@ -79,20 +81,27 @@ class Group(click.Group):
         return [f"{ctx.command_path} {other}" for other in similar]
 
 
-class Verb(click.Command):
-    """A command that uses a chain. `own` lists the parameters that are specific to it."""
+class Verb(click.Command, Generic[_Options]):
+    """A command that uses a chain. `own` lists the parameters that are specific to it.
 
-    def __init__(self, name: str, action: Action, needs: Needs) -> None:
-        self.action, self.needs = action, needs
+    `action` is its typed function, which the library calls too.
+    """
+
+    def __init__(
+        self, name: str, action: Callable[Concatenate[Run, _Options], Awaitable[None]], needs: Needs
+    ) -> None:
+        self.action = action
+        self.needs = needs
         self.own: list[click.Parameter] = list(reversed(getattr(action, "__click_params__", [])))
         self._shared = [*_account_options(needs), *_output_options(needs), *connection_options()]
         super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
 
     async def call(self, run: Run, **options: Any) -> None:
-        """Run the verb for a legacy command or the library. Missing options get their defaults."""
+        """Run the verb for a legacy command or another verb. Missing options get their defaults."""
         optional = [parameter for parameter in self.own if not parameter.required]
         defaults = click.Command(self.name, params=optional).make_context(self.name, []).params
-        await self.action(run, **{**defaults, **options})
+        action: Action = self.action
+        await action(run, **{**defaults, **options})
 
     def invoke(self, ctx: click.Context) -> None:
         from rackstream.kit.cli.connection import choose_connection
@@ -107,7 +116,8 @@ class Verb(click.Command):
             )
             connection = replace(connection, read_notices=ctx.meta.get(READ_NOTICES))
             report.complete = connection.complete_hints
-            start(connection, Mode(**given), self.needs, lambda run: self.action(run, **own))
+            action: Action = self.action
+            start(connection, Mode(**given), self.needs, lambda run: action(run, **own))
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         own = [record for part in self.own if (record := part.get_help_record(ctx))]
@@ -132,19 +142,23 @@ class Noun(Group):
 
     def reads(
         self, name: str, *, has_account: bool = False, check: Check = "code"
-    ) -> Callable[[Action], Verb]:
+    ) -> Callable[[Callable[Concatenate[Run, _Options], Awaitable[None]]], Verb[_Options]]:
         """Declare a command that sends no transaction. `has_account` adds `--account` to it."""
         return self._verb(name, Needs(has_account=has_account, check=check))
 
     def sends(
         self, name: str, *, signer: str, deploys: bool = False, check: Check = "code"
-    ) -> Callable[[Action], Verb]:
+    ) -> Callable[[Callable[Concatenate[Run, _Options], Awaitable[None]]], Verb[_Options]]:
         """Declare a verb that sends plans. `signer` says who may sign, such as "the issuer". With
         `deploys`, the verb takes `--deployer`."""
         return self._verb(name, Needs(signer, True, deploys, check))
 
-    def _verb(self, name: str, needs: Needs) -> Callable[[Action], Verb]:
-        def declare(action: Action) -> Verb:
+    def _verb(
+        self, name: str, needs: Needs
+    ) -> Callable[[Callable[Concatenate[Run, _Options], Awaitable[None]]], Verb[_Options]]:
+        def declare(
+            action: Callable[Concatenate[Run, _Options], Awaitable[None]],
+        ) -> Verb[_Options]:
             verb = Verb(name, action, needs)
             self.add_command(verb)
             return verb

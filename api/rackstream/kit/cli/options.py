@@ -14,7 +14,10 @@ import click
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 
-ID: Final = click.IntRange(1, 2**32 - 1)
+IDS: Final = (1, 2**32 - 1)
+LOAN_RANKS: Final = (1, 4)
+
+ID: Final = click.IntRange(*IDS)
 
 EPOCH_HELP: Final = "Hours since 1970, as `rackstream cluster uptime` shows them."
 DOCUMENT_HELP: Final = "The legal document's SHA-256, or a text of up to 32 bytes."
@@ -126,7 +129,7 @@ cluster_option: Final = click.option(
 loan_option: Final = click.option(
     "--loan",
     "rank",
-    type=click.IntRange(1, 4),
+    type=click.IntRange(*LOAN_RANKS),
     help="The loan's rank: 1 is the most senior. Default: the cluster's only loan.",
 )
 epoch_option: Final = click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)

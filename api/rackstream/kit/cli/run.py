@@ -33,6 +33,7 @@ from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.safe_batch import write_batch
 from rackstream.kit.review import Review
+from rackstream.option_names import option, switch
 from rackstream.types import LOCAL_CHAIN_ID, Address, Signature
 
 if TYPE_CHECKING:
@@ -72,6 +73,7 @@ class Run(Observer):
         """Whether the account had a pending transaction when the command started."""
         self._accepted: set[str] | None = None
         self._is_again = False
+        self._sender: Address | None = None
         self._first: Callable[[], None] | None = None
         self._recheck: Callable[[], Awaitable[None]] | None = None
         self._result: dict[str, Any] = {}
@@ -99,7 +101,7 @@ class Run(Observer):
         account = self.connection.account
         if account is None and self.platform.chain_id != LOCAL_CHAIN_ID:
             raise click.UsageError(
-                f"chain {self.platform.chain_id} is not local: --account is required"
+                f"chain {self.platform.chain_id} is not local: {option('account')} is required"
             )
         return account if isinstance(account, Signer) else self._find(account or "TEST::0")
 
@@ -126,6 +128,7 @@ class Run(Observer):
         again: bool = False,
         first: Callable[[], None] | None = None,
         recheck: Callable[[], Awaitable[None]] | None = None,
+        signer: Signer | None = None,
     ) -> Sent:
         """Show a plan, ask for confirmation, and send it.
 
@@ -134,12 +137,17 @@ class Run(Observer):
 
         The callback `recheck` must raise if the plan became invalid while the user was deciding.
         The callback `first` does off-chain work after the confirmation, before the first step. It
-        also runs for a plan without steps, but never with `--dry-run`.
+        also runs for a plan without steps, but never with `--dry-run`. `signer` signs instead of
+        the command's account.
         """
-        self._is_again, self._first, self._recheck = again, first, recheck
+        self._is_again = again
+        self._first = first
+        self._recheck = recheck
         mode = self.mode
         deployer = None if mode.deployer is None else self._find(mode.deployer)
-        signer = self.signer if mode.sender is None else Signer(mode.sender)
+        if signer is None:
+            signer = self.signer if mode.sender is None else Signer(mode.sender)
+        self._sender = signer.address
         return await send_plan(self.platform, plan, signer, deployer=deployer, observer=self)
 
     def sign(self, typed_data: Mapping[str, Any], *terms: str) -> Signature:
@@ -164,7 +172,7 @@ class Run(Observer):
                 self.say(plan.note)
             return
         if plan.done_before is not None and not self._is_again:
-            raise Conflict(f"{plan.done_before} Add --again to do it once more.")
+            raise Conflict(f"{plan.done_before} Add {switch('again')} to do it once more.")
         if plan.invests_in and (read_notices := self.connection.read_notices):
             notices = await read_notices(self.platform, plan.invests_in, plan.party)
             plan = replace(plan, terms=[*plan.terms, *notices])
@@ -185,7 +193,20 @@ class Run(Observer):
 
     async def accept(self, plan: Plan) -> None:
         """Ask the signer to confirm the plan's terms. End the command if the signer declines."""
+        has_to_ask = self.asks and not self.has_accepted(plan.terms)
         self._ask(plan.terms)
+        if has_to_ask:
+            await self.require_current(plan)
+
+    async def require_current(self, plan: Plan) -> None:
+        """Raise if a plan became wrong while it waited for its confirmation."""
+        await self.platform.client.catch_up()
+        await self.wait_for_pending()
+        if plan.recheck is not None:
+            await plan.recheck()
+        # No approval is sent if the step after it would now fail.
+        if not plan.is_independent:
+            await simulate(self.platform, plan.steps, self._sender or self.address)
 
     def has_accepted(self, terms: Iterable[str]) -> bool:
         return self._accepted is not None and self._accepted.issuperset(terms)
@@ -321,7 +342,9 @@ def ask_to_sign() -> None:
     except click.Abort:
         if sys.stdin.isatty():
             raise
-        raise click.ClickException("there is no answer to the question: add --yes") from None
+        raise click.ClickException(
+            f"there is no answer to the question: add {switch('yes')}"
+        ) from None
     if not is_accepted:
         raise click.Abort
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.contracts import CapitalProceeds, Contract
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind, ProceedsKind
 from rackstream.features.income.reader import daily_cost, holders_part
@@ -19,6 +19,7 @@ distribution also releases escrowed income and starts a stream. That can more th
 gas."""
 
 
+@rechecked
 async def plan_payment(
     platform: Platform,
     sender: Address,
@@ -37,19 +38,22 @@ async def plan_payment(
         return Plan(
             note=f"nothing sent: {sender} has already paid cluster {cluster_id} with this reference"
         )
-    terms = []
-    if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
-        terms.append(
-            "The next distribution keeps only the running cost up to then, and passes the rest on."
-            " For later hours, pay in parts when they begin: their running cost is up to"
-            f" {price(await daily_cost(platform, cluster_id))} a day."
-        )
     text = f"Pay {price(usd6)} to cluster {cluster_id}."
     return Plan.of(
         await platform.approval(sender, waterfall, usd6),
         waterfall.step("receiveIncome", cluster_id, usd6, int(kind), reference, text=text),
-        terms=terms,
+        terms=await payment_terms(platform, cluster_id, kind),
     )
+
+
+async def payment_terms(platform: Platform, cluster_id: int, kind: IncomeKind) -> list[str]:
+    if kind not in (IncomeKind.LEASE, IncomeKind.FORWARD):
+        return []
+    return [
+        "The next distribution keeps only the running cost up to then, and passes the rest on."
+        " For later hours, pay in parts when they begin: their running cost is up to"
+        f" {price(await daily_cost(platform, cluster_id))} a day."
+    ]
 
 
 async def plan_distribution(platform: Platform, sender: Address, cluster_id: int) -> Plan:
@@ -82,6 +86,7 @@ async def plan_cost_withdrawal(
     return Plan.of(platform.waterfall.step("withdrawOperatingCost", cluster_id, payee, text=text))
 
 
+@rechecked
 async def plan_reserve_draw(
     platform: Platform, sender: Address, cluster_id: int, usd6: int, payee: Address, document: bytes
 ) -> Plan:

@@ -164,7 +164,7 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
 @consent.sends("request", signer=OFFICE)
 @cluster_argument
 @request_options
-async def request(run: Run, cluster_id: int, **changes: Any) -> None:
+async def request(run: Run, /, cluster_id: int, **changes: Any) -> None:
     """Request one change to an offered cluster. Your request counts as your consent.
 
     Before contract release 0.4.0, a change of payee does not affect open loans: they keep paying

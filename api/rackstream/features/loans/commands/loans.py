@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -25,6 +26,11 @@ from rackstream.kit.cli.options import (
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
+
+RATES_BPS: Final = (0, 10_000)
+PERIODS: Final = (1, 120)
+GRACE_DAYS: Final = (60, 120)
+REPAYMENTS: Final = ("level", "equal", "end")
 
 loan = Noun("loan", "Lend to a cluster, and be repaid from its income.")
 
@@ -87,7 +93,13 @@ async def view(run: Run, cluster_id: int) -> None:
     help="Before contract release 0.5.0: refinance a part of a loan in default.",
 )
 async def fund(
-    run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None, **risks: Any
+    run: Run,
+    /,
+    cluster_id: int,
+    rank: int | None,
+    amount: int | None,
+    total: int | None,
+    **risks: bool,
 ) -> None:
     """Lend money to a cluster.
 
@@ -96,13 +108,15 @@ async def fund(
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, lent_by, offered_vehicle_of
 
-    wanted, platform = WantedPayment(amount, total), run.platform
+    wanted = WantedPayment(amount, total)
+    platform = run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    usd6 = wanted.rest(run, await lent_by(platform, facility, run.address), "lent {} to this loan")
+    read_lent = partial(lent_by, platform, facility, run.address)
+    usd6 = wanted.rest(run, await read_lent(), "lent {} to this loan")
     if not usd6:
         return
     plan = await lending.fund(platform, run.address, cluster_id, rank, usd6, **risks)
-    sent = await run.send(plan)
+    sent = await run.send(wanted.guard(plan, usd6, read_lent))
     bought = sum(event.fields["shares"] for event in sent.events(facility, "Deposit"))
     run.say(
         f"{price(usd6)} lent for {shares(bought)} vault shares of {facility.address}",
@@ -135,19 +149,19 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
 _term_options = option_group(
     click.option(
         "--rate-bps",
-        type=click.IntRange(0, 10_000),
+        type=click.IntRange(*RATES_BPS),
         required=True,
         help="Interest a year in 1/10,000: 1200 is 12 %.",
     ),
     click.option(
         "--periods",
-        type=click.IntRange(1, 120),
+        type=click.IntRange(*PERIODS),
         required=True,
         help="Payments, one every 30 days.",
     ),
     click.option(
         "--repayment",
-        type=click.Choice(["level", "equal", "end"]),
+        type=click.Choice(REPAYMENTS),
         default="level",
         show_default=True,
         help="Level payments, equal parts of the principal, or all of it at the end.",
@@ -157,7 +171,7 @@ _term_options = option_group(
     ),
     click.option(
         "--grace-days",
-        type=click.IntRange(60, 120),
+        type=click.IntRange(*GRACE_DAYS),
         default=60,
         show_default=True,
         help="How late a payment may be before the loan is in default.",
@@ -192,7 +206,7 @@ _term_options = option_group(
     " replaced as supplier.",
 )
 async def propose(
-    run: Run, cluster_id: int, rank: int | None, principal: int, **terms: Any
+    run: Run, /, cluster_id: int, rank: int | None, principal: int, **terms: Any
 ) -> None:
     """Propose the terms of a loan. This counts as your consent.
 
@@ -218,7 +232,7 @@ async def propose(
     help="The maximum to borrow. Default: enough for the whole debt.",
 )
 @_term_options
-async def refinance(run: Run, cluster_id: int, rank: int | None, **terms: Any) -> None:
+async def refinance(run: Run, /, cluster_id: int, rank: int | None, **terms: Any) -> None:
     """Propose a new loan whose deposits repay an old one. This counts as your consent.
 
     The offering's terms must allow refinancing the old loan. Sponsor, trustee and a holders' vote
@@ -245,13 +259,15 @@ async def repay(
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, offered_vehicle_of, repaid_by
 
-    wanted, platform = WantedPayment(amount, total), run.platform
+    wanted = WantedPayment(amount, total)
+    platform = run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    before = await repaid_by(platform, facility, run.address)
-    usd6 = wanted.rest(run, before, "repaid {} of this loan")
+    read_repaid = partial(repaid_by, platform, facility, run.address)
+    usd6 = wanted.rest(run, await read_repaid(), "repaid {} of this loan")
     if not usd6:
         return
-    if sent := await run.send(await lending.repay(platform, run.address, cluster_id, rank, usd6)):
+    plan = await lending.repay(platform, run.address, cluster_id, rank, usd6)
+    if sent := await run.send(wanted.guard(plan, usd6, read_repaid)):
         taken = sum(event.fields["amountUsd6"] for event in sent.events(facility, "Repaid"))
         debt = await facility.debt_usd6()
         run.say(

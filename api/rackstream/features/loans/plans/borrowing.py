@@ -27,6 +27,7 @@ from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.reader.offerings import payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
+from rackstream.option_names import option, switch
 from rackstream.types import BPS, Address, ClusterId
 
 _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
@@ -86,7 +87,7 @@ async def _require_lending_agent(platform: Platform, agent: Address, payee: Addr
         raise Conflict(
             f"the agent {agent} cannot lend: it is not admitted, or it is the payee. In a"
             " default it could buy the cluster for $0 at the lenders' cost. Name a lender, or take"
-            " this risk with the command's --outside-agent",
+            f" this risk with {switch('outside_agent')}",
             value=agent,
         )
 
@@ -119,9 +120,7 @@ async def _compare_with_income(
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
         return [f"Warning: {text}."]
     advice = f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or longer"
-    raise Conflict(
-        f"{text}. {advice}, or give the command --beyond-income", value=due, limit=earned
-    )
+    raise Conflict(f"{text}. {advice}, or add {switch('beyond_income')}", value=due, limit=earned)
 
 
 async def refinancing(
@@ -183,14 +182,17 @@ async def _open(
     if await keeps_promises(vehicle):
         loan = replace(loan, agent=ZERO_ADDRESS)
     elif loan.agent is None:
-        raise Incoherent("this cluster's loans are of an older release, and need an --agent")
+        raise Incoherent(
+            f"this cluster's loans are of an older release, and need an {option('agent')}"
+        )
     elif not outside_agent and await governance_of(vehicle):
         await _require_lending_agent(platform, loan.agent, loan.payee)
     if loan.repayment == "end" and not takes_risk and await spare_of(vehicle, facility) is None:
         raise Conflict(
             f"all {price(loan.principal_usd6)} would fall due at the end, and no spare facility can"
             " refinance this loan. Income is not saved for that, so a sound cluster can default."
-            " Choose another --repayment, or take this risk with --without-refinancing",
+            f" Choose another {option('repayment')}, or take this risk with"
+            f" {switch('without_refinancing')}",
             value=loan.repayment,
         )
     grace = loan.grace_days * SECONDS_A_DAY
@@ -217,8 +219,8 @@ async def _require_within_ceiling(facility: Facility, loan: WantedLoan, payment_
     if payment_bps > (limit := await payment_limit_bps(facility)):
         raise Incoherent(
             f"the highest payment is {percent(payment_bps, BPS)} of the principal, but the buyers"
-            f" of the shares were promised at most {percent(limit, BPS)}: choose more --periods or"
-            " another --repayment",
+            f" of the shares were promised at most {percent(limit, BPS)}: choose more"
+            f" {option('periods')} or another {option('repayment')}",
             value=payment_bps,
             limit=limit,
         )

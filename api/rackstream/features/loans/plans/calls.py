@@ -24,6 +24,7 @@ from rackstream.features.platform.reader import members_of
 from rackstream.features.shares.contract import OrderKind
 from rackstream.features.shares.reader import read_order
 from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.option_names import option
 from rackstream.types import Address
 
 _LONG_LENDING_SECONDS: Final = 90 * SECONDS_A_DAY
@@ -70,7 +71,8 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         if lend_until - await platform.now() > _LONG_LENDING_SECONDS:
             details.append(
                 f"Warning: lenders cannot replace their agent while lending is open, up to"
-                f" {utc(lend_until)}, even if its key is stolen. Choose an earlier --lend-until."
+                f" {utc(lend_until)}, even if its key is stolen. Choose an earlier"
+                f" {option('lend_until')}."
             )
     return [found.title, *(f"  {line}" for line in (*details, *call.notes))]
 
@@ -116,7 +118,7 @@ async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address
     if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
         raise Conflict(
             f"cluster {cluster_id} is older than contract release 0.6.0, so its trustee must agree:"
-            " use --transfer-agent and --dismiss-transfer-agent"
+            f" use {option('transfer_agent')} and {option('dismiss_transfer_agent')}"
         )
     agents = await members_of(platform, roles.over(roles.TRANSFER_AGENT, cluster_id))
     return VehicleCall.to(vehicle, "replaceTransferAgent", (ZERO_ADDRESS, *agents)[-1], agent)

@@ -16,6 +16,7 @@ from rackstream.features.offerings.reader.offerings import read_loan_limits
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import counted
+from rackstream.option_names import option
 from rackstream.types import Address
 
 
@@ -40,7 +41,9 @@ async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
             return facilities[0]
     if rank is None or not 1 <= rank <= len(facilities):
         cluster_id = await vehicle.read("clusterId")
-        hint = ": --loan names one by its rank, 1 is the most senior" if facilities else ""
+        hint = ""
+        if facilities:
+            hint = f": {option('loan')} names one by its rank, 1 is the most senior"
         raise NotFound(
             f"cluster {cluster_id} has {counted(len(facilities), 'loan')}{hint}",
             value=rank,

@@ -143,7 +143,7 @@ receipt_options = option_group(
 @payment.reads("trace")
 @click.argument("receipt_id", metavar="[RECEIPT]", required=False)
 @receipt_options
-async def trace(run: Run, **source: Any) -> None:
+async def trace(run: Run, /, **source: Any) -> None:
     """Show where the dollars of one paid request are now.
 
     RECEIPT is the value of the response header Receipt-Id. You need not trust the gateway: the
@@ -189,7 +189,7 @@ stuck_options = option_group(
 @payment.reads("stuck")
 @_optional_cluster
 @stuck_options
-async def list_stuck(run: Run, **search: Any) -> None:
+async def list_stuck(run: Run, /, **search: Any) -> None:
     """List the payments that have not reached a cluster.
 
     \b
@@ -215,7 +215,7 @@ async def list_stuck(run: Run, **search: Any) -> None:
 @payment.sends("sweep", signer="anybody")
 @_optional_cluster
 @stuck_options
-async def sweep(run: Run, **search: Any) -> None:
+async def sweep(run: Run, /, **search: Any) -> None:
     """Forward stuck payments to their cluster. With --treasury, pay out the platform's fees."""
     from rackstream.chain.signer import StepsFailed
     from rackstream.features.payments import messages, plans

@@ -7,7 +7,7 @@ from typing import Any
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.errors import ContractReverted, NotFound
 from rackstream.features.share_loans import messages as words
@@ -110,8 +110,7 @@ class ShareLoanContext:
         allowance is short by at most half of this margin. The tolerance is needed because the debt
         grows each second: a plan rebuilt after its approval would otherwise ask for another one.
         """
-        offers = self.book.open_offers(self.moment.time)
-        offered = sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
+        offered = self._offered_usd6()
         coin = self.platform.stablecoin
         spender = self.contract.address
         total = offered + amount_usd6
@@ -133,7 +132,19 @@ class ShareLoanContext:
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text)
-        return Plan.of(approval, action, **fields)
+        approves_dollars = approval is not None and approval.to == self.platform.stablecoin.address
+        recheck = self._require_no_new_offer if approves_dollars else None
+        return Plan.of(approval, action, recheck=recheck, **fields)
+
+    def _offered_usd6(self) -> int:
+        offers = self.book.open_offers(self.moment.time)
+        return sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
+
+    async def _require_no_new_offer(self) -> None:
+        """An approval replaces the one before it, which a newer offer of the account would need."""
+        current = await ShareLoanContext.open(self.platform, self.account)
+        if current._offered_usd6() > self._offered_usd6():
+            raise OutOfDate("you have posted an offer that its approval does not cover")
 
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()

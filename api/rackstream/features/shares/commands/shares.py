@@ -125,7 +125,7 @@ async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None
     help="Country to exclude, as ISO 3166-1 number. Repeatable.",
 )
 @click.option("--admit", multiple=True, type=_COUNTRY, help="Country to admit again. Repeatable.")
-async def set_limits(run: Run, cluster_id: int, **options: Any) -> None:
+async def set_limits(run: Run, /, cluster_id: int, **options: Any) -> None:
     """Change who may hold a cluster's shares. Limits that you do not name stay as they are.
 
     Looser limits take effect at once. After shares have been issued, a tighter limit waits for

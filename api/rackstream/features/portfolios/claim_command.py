@@ -1,4 +1,4 @@
-"""Defines `rackstream income`, including the verb `claim`, which pays out from all features."""
+"""Defines `rackstream income claim`, which pays out from all features."""
 
 from __future__ import annotations
 

@@ -4,12 +4,13 @@ contracts."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import click
 
 from rackstream.features.platform.commands import platform
-from rackstream.kit.cli.options import Function, Wallet
+from rackstream.kit.cli.options import Function, Wallet, option_group
+from rackstream.option_names import option
 from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ _NO_OFFERING: Final = (
     " after the admin has sent this transaction, which makes the registrar give 14 days' notice of"
     " a new issuer:\n  to    {}\n  data  0x{}"
 )
+
+DISPUTE_WINDOWS: Final = (0, 86_400)
 
 _ROLES: Final = ("admin", "registrar", "guardian", "compliance", "oracle-admin", "arbiter")
 
@@ -51,7 +54,7 @@ _OPTIONS: Final = (
     click.option(
         "--dispute-window",
         "dispute_window_seconds",
-        type=click.IntRange(0, 86_400),
+        type=click.IntRange(*DISPUTE_WINDOWS),
         default=DISPUTE_WINDOW_SECONDS,
         show_default=True,
         metavar="SECONDS",
@@ -80,21 +83,21 @@ _OPTIONS: Final = (
 
 def deploy_options(function: Function) -> Function:
     """Add the options that `platform deploy` and the legacy `deploy` command share."""
-    for option in reversed(_OPTIONS):
-        function = option(function)
-    return function
+    return option_group(*_OPTIONS)(function)
 
 
 @platform.sends("deploy", signer="the deployer, which needs no role", deploys=True, check="none")
 @deploy_options
 async def deploy(
     run: Run,
+    /,
     stablecoin: Address | None,
     test_dollar: bool,
     dispute_window_seconds: int,
     discard_record: bool,
     unreleased: bool,
-    **named: Any,
+    kyc_providers: Sequence[Address],
+    **named: Address | None,
 ) -> None:
     """Deploy the contracts, or continue and verify a recorded deployment.
 
@@ -109,7 +112,9 @@ async def deploy(
     from rackstream.features.platform import rollout
 
     if test_dollar and stablecoin is not None:
-        raise click.UsageError("--stablecoin and --test-dollar exclude each other")
+        raise click.UsageError(
+            f"{option('stablecoin')} and {option('test_dollar')} exclude each other"
+        )
     opened, sender = run.platform, run.address
     platform = run.platform = Platform(
         opened.client,
@@ -119,7 +124,7 @@ async def deploy(
         allows_unreleased=unreleased,
     )
     await _open_record(run, discard_record)
-    holders = await _holders(run, **named)
+    holders = await _holders(run, kyc_providers, **named)
     await rollout.choose_stablecoin(platform, stablecoin, test_dollar)
     if platform.deployment.stablecoin and not await platform.stablecoin.takes_authorizations():
         run.say(_NO_AUTHORIZATIONS.format(platform.stablecoin.address))
@@ -175,8 +180,9 @@ async def _holders(
     held = await holders_by_role(platform) if await has_roles(platform) else {}
     chosen = {name: named[name] or next(iter(held.get(ROLES[name], ())), None) for name in ROLES}
     providers = kyc_providers or held.get(KYC_PROVIDER_ROLE, ())
-    missing = [f"--{role}" for role in _ROLES if not chosen[role.replace("-", "_")]]
-    missing += [] if providers else ["--kyc-provider"]
+    names = [role.replace("-", "_") for role in _ROLES]
+    missing = [option(name) for name in names if not chosen[name]]
+    missing += [] if providers else [option("kyc_provider")]
     if missing and platform.chain_id != LOCAL_CHAIN_ID:
         raise click.UsageError(
             f"chain {platform.chain_id} is not local: {', '.join(missing)} required"

@@ -1,0 +1,344 @@
+"""The library's orders for investors, lenders and lessees. Planning one sends nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal
+
+from rackstream.features.auctions import commands as auctions
+from rackstream.features.leases import commands as leases
+from rackstream.features.loans.commands import loans
+from rackstream.features.offerings import commands as offerings
+from rackstream.features.portfolios import claim_command
+from rackstream.features.share_loans import commands as share_loans
+from rackstream.features.trades import commands as trades
+from rackstream.features.votes import commands as votes
+from rackstream.kit.cli.options import IDS, LOAN_RANKS
+from rackstream.library import values
+from rackstream.library.orders import Order
+from rackstream.library.runner import Runner
+from rackstream.library.values import (
+    AccountName,
+    Amount,
+    ClusterName,
+    Count,
+    File,
+    Time,
+    each,
+    keywords,
+    optional,
+)
+
+
+class InvestingVerbs:
+    """A part of `PlatformClient`. Each keyword means what the command's flag of that name means."""
+
+    _runner: Runner
+
+    @keywords()
+    def buy(
+        self,
+        cluster_id: ClusterName,
+        shares: Amount | None = None,
+        *,
+        dollars: Amount | None = None,
+        price: Amount | None = None,
+        hours: Count = trades.DEFAULT_HOURS,
+        min_shares: Amount | None = None,
+        taker: AccountName | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Buy shares, by number or by amount in `dollars`. With `price`, post an offer instead."""
+        terms = self._trade_terms(
+            cluster_id,
+            shares=shares,
+            dollars=dollars,
+            price=price,
+            hours=hours,
+            min_shares=min_shares,
+            taker=taker,
+            again=again,
+        )
+        return self._runner.order(trades.buy, **terms)
+
+    @keywords()
+    def sell(
+        self,
+        cluster_id: ClusterName,
+        shares: Amount | None = None,
+        *,
+        dollars: Amount | None = None,
+        price: Amount | None = None,
+        hours: Count = trades.DEFAULT_HOURS,
+        min_shares: Amount | None = None,
+        taker: AccountName | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Sell shares, by number or by amount in `dollars`. With `price`, post an offer instead."""
+        terms = self._trade_terms(
+            cluster_id,
+            shares=shares,
+            dollars=dollars,
+            price=price,
+            hours=hours,
+            min_shares=min_shares,
+            taker=taker,
+            again=again,
+        )
+        return self._runner.order(trades.sell, **terms)
+
+    def _trade_terms(self, cluster_id: ClusterName, **given: object) -> trades.TradeTerms:
+        return trades.TradeTerms(
+            cluster_id=self._runner.cluster_id(cluster_id),
+            shares=optional(values.shares, "shares", given["shares"]),
+            dollars=optional(values.dollars, "dollars", given["dollars"]),
+            price=optional(values.dollars, "price", given["price"]),
+            hours=values.count("hours", given["hours"], trades.OFFER_HOURS),
+            min_shares=optional(values.shares, "min_shares", given["min_shares"]),
+            taker=optional(values.address, "taker", given["taker"]),
+            again=values.switch("again", given["again"]),
+        )
+
+    @keywords()
+    def subscribe(
+        self,
+        cluster_id: ClusterName,
+        shares: Amount,
+        *,
+        investor: AccountName | None = None,
+        in_all: bool = False,
+        prospectus: File | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Pay for whole shares of a cluster that is still to be built.
+
+        With `in_all`, `shares` includes your earlier subscriptions, so the call is safe to repeat.
+        """
+        return self._runner.order(
+            offerings.subscribe,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            shares=values.count("shares", shares, offerings.WHOLE_SHARES),
+            investor=optional(values.address, "investor", investor),
+            in_all=values.switch("in_all", in_all),
+            prospectus=optional(values.file, "prospectus", prospectus),
+            again=values.switch("again", again),
+        )
+
+    @keywords(rank="loan")
+    def lend(
+        self,
+        cluster_id: ClusterName,
+        dollars: Amount | None = None,
+        *,
+        total: Amount | None = None,
+        loan: Count | None = None,
+        despite_change: bool = False,
+        part_refinancing: bool = False,
+    ) -> Order:
+        """Lend dollars to a cluster. If it has several loans, pass the loan's rank as `loan`.
+
+        `total` instead of `dollars` includes what you lent before, so the call is safe to repeat.
+        """
+        return self._runner.order(
+            loans.fund,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            rank=optional(values.count, "loan", loan, LOAN_RANKS),
+            amount=optional(values.dollars, "dollars", dollars),
+            total=optional(values.dollars, "total", total),
+            despite_change=values.switch("despite_change", despite_change),
+            part_refinancing=values.switch("part_refinancing", part_refinancing),
+        )
+
+    def claim(self, owner: AccountName | None = None) -> Order:
+        """Pay an account all its claimable income, proceeds, loan payments and refunds."""
+        holder = optional(values.address, "owner", owner)
+        return self._runner.order(
+            claim_command.claim, cluster_ids=(), owner=holder, assigned_to=None
+        )
+
+    @keywords()
+    def borrow(
+        self,
+        offer: str,
+        dollars: Amount,
+        *,
+        shares: Amount | None = None,
+        borrower: AccountName | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Borrow dollars against your shares, from an offer that `share_loans` lists."""
+        return self._runner.order(
+            share_loans.borrow,
+            offer=values.text("offer", offer),
+            dollars=values.dollars("dollars", dollars),
+            shares=optional(values.shares, "shares", shares),
+            borrower=optional(values.address, "borrower", borrower),
+            again=values.switch("again", again),
+        )
+
+    @keywords()
+    def repay(
+        self,
+        cluster_id: ClusterName,
+        dollars: Amount | None = None,
+        *,
+        borrower: AccountName | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Repay `dollars` of your loan against a cluster's shares, or by default the whole loan."""
+        return self._runner.order(
+            share_loans.repay,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            dollars=optional(values.dollars, "dollars", dollars),
+            borrower=optional(values.address, "borrower", borrower),
+            again=values.switch("again", again),
+        )
+
+    @keywords()
+    def rent(
+        self,
+        offer: str,
+        gpus: Count,
+        hours: Count,
+        *,
+        start: Time | None = None,
+        terms: File | None = None,
+        ssh_key: File | None = None,
+        again: bool = False,
+    ) -> Order:
+        """Rent GPUs for some hours, from an offer that `leases` lists."""
+        return self._runner.order(
+            leases.rent,
+            offer_id=values.text("offer", offer),
+            gpus=values.count("gpus", gpus, leases.GPU_COUNTS),
+            hours=values.count("hours", hours, leases.LEASE_HOURS),
+            start=optional(values.time, "start", start),
+            terms=optional(values.file, "terms", terms),
+            ssh_key=optional(values.file, "ssh_key", ssh_key),
+            again=values.switch("again", again),
+        )
+
+    def delegate(self, cluster_id: ClusterName, to: AccountName | None = None) -> Order:
+        """Activate your shares' voting power for yourself, or delegate it to the account `to`."""
+        delegate = optional(values.address, "to", to)
+        return self._runner.order(votes.delegate, self._runner.cluster_id(cluster_id), delegate)
+
+    @keywords(object="object_to")
+    def propose(
+        self,
+        cluster_id: ClusterName,
+        *,
+        sponsor: AccountName | None = None,
+        payee: AccountName | None = None,
+        deliver_by: Time | None = None,
+        operator: AccountName | None = None,
+        transfer_agent: AccountName | None = None,
+        replace_transfer_agent: AccountName | None = None,
+        cancel_transfers: Count | None = None,
+        dismiss_operator: AccountName | None = None,
+        dismiss_transfer_agent: AccountName | None = None,
+        unblock_loan: Count | None = None,
+        agree: str | Sequence[str] = (),
+        object_to: str | Sequence[str] = (),
+        trustee: AccountName | None = None,
+        document: str | None = None,
+        text: str = "",
+    ) -> Order:
+        """Put changes to the vote, with the options of `rackstream vote propose`."""
+        return self._runner.order(
+            votes.propose,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            sponsor=optional(values.address, "sponsor", sponsor),
+            payee=optional(values.address, "payee", payee),
+            deliver_by=optional(values.time, "deliver_by", deliver_by),
+            operator=optional(values.address, "operator", operator),
+            transfer_agent=optional(values.address, "transfer_agent", transfer_agent),
+            replace_transfer_agent=optional(
+                values.address, "replace_transfer_agent", replace_transfer_agent
+            ),
+            cancel_transfers=optional(values.count, "cancel_transfers", cancel_transfers, IDS),
+            dismiss_operator=optional(values.address, "dismiss_operator", dismiss_operator),
+            dismiss_transfer_agent=optional(
+                values.address, "dismiss_transfer_agent", dismiss_transfer_agent
+            ),
+            unblock_loan=optional(values.count, "unblock_loan", unblock_loan, LOAN_RANKS),
+            agree=each(values.text, "agree", agree),
+            object_to=each(values.text, "object_to", object_to),
+            trustee=optional(values.address, "trustee", trustee),
+            document=optional(values.reference, "document", document),
+            text=values.text("text", text),
+        )
+
+    def vote(self, cluster_id: ClusterName, proposal: str, choice: str) -> Order:
+        """Vote "for" or "against" a proposal, or "abstain"."""
+        return self._runner.order(
+            votes.cast,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            proposal=values.text("proposal", proposal),
+            choice=values.choice("choice", choice, votes.CHOICES),
+        )
+
+    @keywords(rank="loan")
+    def enforce(
+        self, cluster_id: ClusterName, dollars: Amount, *, loan: Count | None = None
+    ) -> Order:
+        """Place the first bid for a cluster that is in default, which opens its auction."""
+        return self._runner.order(
+            auctions.enforce,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            amount=values.dollars("dollars", dollars),
+            rank=optional(values.count, "loan", loan, LOAN_RANKS),
+        )
+
+    @keywords()
+    def bid(self, cluster_id: ClusterName, dollars: Amount, *, again: bool = False) -> Order:
+        """Bid for a cluster in its auction. The bid is paid at once."""
+        return self._runner.order(
+            auctions.bid,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            amount=values.dollars("dollars", dollars),
+            again=values.switch("again", again),
+        )
+
+    def withdraw_bid(self, cluster_id: ClusterName) -> Order:
+        """Withdraw the money of your losing bids."""
+        return self._runner.order(
+            auctions.withdraw, self._runner.cluster_id(cluster_id), owner=None
+        )
+
+    @keywords(rank="loan", principal_usd6="principal")
+    def refinance(
+        self,
+        cluster_id: ClusterName,
+        *,
+        rate_bps: Count | None = None,
+        periods: Count | None = None,
+        lend_until: Time | None = None,
+        loan: Count | None = None,
+        principal: Amount | None = None,
+        repayment: Literal["level", "equal", "end"] = "level",
+        grace_days: Count = loans.GRACE_DAYS[0],
+        agent: AccountName | None = None,
+        without_refinancing: bool = False,
+        beyond_income: bool = False,
+        outside_agent: bool = False,
+    ) -> Order:
+        """Propose a new loan that repays an old one, as `rackstream loan refinance` does.
+
+        `rate_bps`, `periods` and `lend_until` are required.
+        """
+        return self._runner.order(
+            loans.refinance,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            rank=optional(values.count, "loan", loan, LOAN_RANKS),
+            principal_usd6=optional(values.dollars, "principal", principal),
+            rate_bps=values.count("rate_bps", rate_bps, loans.RATES_BPS),
+            periods=values.count("periods", periods, loans.PERIODS),
+            repayment=values.choice("repayment", repayment, loans.REPAYMENTS),
+            lend_until=values.time("lend_until", lend_until),
+            grace_days=values.count("grace_days", grace_days, loans.GRACE_DAYS),
+            agent=optional(values.address, "agent", agent),
+            without_refinancing=values.switch("without_refinancing", without_refinancing),
+            beyond_income=values.switch("beyond_income", beyond_income),
+            outside_agent=values.switch("outside_agent", outside_agent),
+        )

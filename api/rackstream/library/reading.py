@@ -1,0 +1,202 @@
+"""The library's verbs that only read."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime, tzinfo
+from typing import Concatenate, ParamSpec
+
+from rackstream.features.auctions import commands as auctions
+from rackstream.features.income import commands as income
+from rackstream.features.leases import commands as leases
+from rackstream.features.loans.commands import loans
+from rackstream.features.offerings import commands as offerings
+from rackstream.features.outlooks import cluster_commands as clusters
+from rackstream.features.outlooks.commands import show_outlook
+from rackstream.features.portfolios import commands as portfolios
+from rackstream.features.share_loans import commands as share_loans
+from rackstream.features.shares.commands import pledges
+from rackstream.features.trades import commands as trades
+from rackstream.features.votes import commands as votes
+from rackstream.kit.cli.nouns import Verb
+from rackstream.library import results, statements, values
+from rackstream.library.results import Printout, Rows
+from rackstream.library.runner import Runner
+from rackstream.library.values import (
+    AccountName,
+    Amount,
+    ClusterName,
+    Count,
+    File,
+    each,
+    keywords,
+    optional,
+)
+
+_Parameters = ParamSpec("_Parameters")
+
+
+class ReadingVerbs:
+    """A part of `PlatformClient`. `owner` defaults to the connection's account."""
+
+    _runner: Runner
+
+    # -- clusters ----------------------------------------------------------------------------------
+
+    def clusters(self) -> Rows[results.Cluster]:
+        """List all clusters, with their hardware, status, notices, price, return and uptime."""
+        return Rows(results.Cluster, self._runner.read(clusters.list_clusters).rows("clusters"))
+
+    def cluster(self, cluster_id: ClusterName) -> results.ClusterDetails:
+        """Read a cluster's specification, its payers, and where its income went."""
+        return results.ClusterDetails.read(self._read(clusters.view_cluster, cluster_id))
+
+    def uptime(self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN) -> results.Uptime:
+        """Read a cluster's availability, paid time and energy, in total and by the hour."""
+        count = optional(values.count, "hours", hours, (0, 24 * 366))
+        shown = income.HOURS_SHOWN if count is None else count
+        return results.Uptime.read(self._read(income.uptime, cluster_id, hours=shown))
+
+    @keywords(path="file", utilization="utilisation")
+    def outlook(
+        self,
+        cluster_id: ClusterName,
+        *,
+        price: Amount | None = None,
+        rent: Amount | None = None,
+        utilisation: Amount | None = None,
+        rent_change: Amount | None = None,
+        resale: Amount | None = None,
+        file: File | None = None,
+    ) -> results.Outlook:
+        """The expected return on $1,000 if GPU rents stay flat or fall.
+
+        Keywords override the assumptions. `price`, `rent` and `resale` are in dollars.
+        `utilisation` (the part of all hours that is sold) and `rent_change` are in per cent.
+        `file` is ignored: only the command reads a cluster's file instead of the chain.
+        """
+        found = self._read(
+            show_outlook,
+            cluster_id,
+            path=None,
+            price=optional(values.text, "price", price),
+            rent=optional(values.text, "rent", rent),
+            utilisation=optional(values.text, "utilisation", utilisation),
+            rent_change=optional(values.text, "rent_change", rent_change),
+            resale=optional(values.text, "resale", resale),
+        )
+        return results.Outlook.read(found)
+
+    def offers(self, cluster_id: ClusterName) -> Rows[results.ShareOffer]:
+        """List the open offers to sell or buy a cluster's shares, the best price first."""
+        found = self._read(trades.list_market, cluster_id, with_trades=False)
+        return Rows(results.ShareOffer, found.rows("offers"))
+
+    def trades(self, cluster_id: ClusterName) -> Rows[results.Trade]:
+        """List the newest trades of a cluster's shares."""
+        found = self._read(trades.list_market, cluster_id, with_offers=False)
+        return Rows(results.Trade, found.rows("trades"))
+
+    def offerings(self) -> Rows[results.OfferingRow]:
+        """List all past and present share offerings, with their price, progress and state."""
+        return Rows(
+            results.OfferingRow, self._runner.read(offerings.list_offerings).rows("offerings")
+        )
+
+    def offering(self, cluster_id: ClusterName) -> results.Offering:
+        """Read an offering's terms, and where the investors' money is."""
+        return results.Offering.read(self._read(offerings.view, cluster_id))
+
+    def loans(self) -> Rows[results.LoanRow]:
+        """List all loans to clusters, with their terms and debt, and whether payments are late."""
+        return Rows(results.LoanRow, self._runner.read(loans.list_loans).rows("loans"))
+
+    def loan(self, cluster_id: ClusterName) -> results.Loans:
+        """Read a cluster's loans, with their coverage ratios, past payments and schedules."""
+        return results.Loans.read(self._read(loans.view, cluster_id))
+
+    def share_loans(self, cluster_id: ClusterName) -> results.ShareLoans:
+        """List the loan offers and open loans that have a cluster's shares as collateral."""
+        return results.ShareLoans.read(self._read(share_loans.list_loans, cluster_id))
+
+    def leases(self) -> results.Leases:
+        """List the GPUs that are offered for rent, and the running leases."""
+        return results.Leases.read(self._runner.read(leases.list_leases, cluster=None, lessee=None))
+
+    def proposals(self, cluster_id: ClusterName) -> Rows[results.Proposal]:
+        """List a cluster's proposals, each with its effect in dollars and its votes."""
+        return Rows(
+            results.Proposal, self._read(votes.list_proposals, cluster_id).rows("proposals")
+        )
+
+    def auction(self, cluster_id: ClusterName) -> results.Auction:
+        """Read the bids and end time of a cluster's auction, and how the price is divided."""
+        return results.Auction.read(self._read(auctions.view, cluster_id))
+
+    # -- an account --------------------------------------------------------------------------------
+
+    def portfolio(
+        self,
+        owner: AccountName | None = None,
+        currency: str | None = None,
+        rates: File | Sequence[File] | None = None,
+    ) -> results.Portfolio:
+        """An account's notices, and the cost, value, income and gain of its holdings.
+
+        To convert to a `currency` such as "EUR", also pass `rates`, a file of daily exchange rates.
+        """
+        found = self._runner.read(
+            portfolios.view,
+            owner=optional(values.address, "owner", owner),
+            currency=optional(values.text, "currency", currency),
+            rates=each(values.file, "rates", rates),
+            layout=None,
+        )
+        return results.Portfolio.read(found)
+
+    def notices(self, owner: AccountName | None = None) -> Rows[results.Notice]:
+        """List an account's notices, the most urgent first."""
+        found = self._runner.read(portfolios.list_notices, optional(values.address, "owner", owner))
+        return Rows(results.Notice, found.rows("notices"))
+
+    def pledges(self, owner: AccountName | None = None) -> Rows[results.Pledge]:
+        """List an account's pledges: to whom and until when, and who gets the shares' income."""
+        found = self._runner.read(pledges.list_pledges, optional(values.address, "owner", owner))
+        return Rows(results.Pledge, found.rows("pledges"))
+
+    @keywords(path="file")
+    def statement(
+        self,
+        year: Count | None = None,
+        owner: AccountName | None = None,
+        *,
+        zone: str | tzinfo = "UTC",
+        file: File | None = None,
+        currency: str | None = None,
+        rates: File | Sequence[File] | None = None,
+    ) -> results.Statement:
+        """An account's income and payouts in a year (default: this one), by month.
+
+        Pass `file` (.xlsx, .csv or .json) to also save the daily figures, and `zone` for the time
+        zone of the days. `currency` and `rates` are as in `portfolio`.
+        """
+        found = self._runner.read(
+            statements.show,
+            owner=optional(values.address, "owner", owner),
+            year=datetime.now(UTC).year if year is None else values.count("year", year),
+            zone=values.text("zone", zone),
+            path=optional(values.file, "file", file),
+            currency=optional(values.text, "currency", currency),
+            rates=each(values.file, "rates", rates),
+        )
+        return results.Statement.read(found)
+
+    def _read(
+        self,
+        verb: Verb[Concatenate[int, _Parameters]],
+        cluster: ClusterName,
+        /,
+        *others: _Parameters.args,
+        **named: _Parameters.kwargs,
+    ) -> Printout:
+        return self._runner.read(verb, self._runner.cluster_id(cluster), *others, **named)

@@ -1,0 +1,196 @@
+"""Converts the values that programs pass to the library into the units that commands work with.
+
+Each function takes the keyword's name for its error, which is an InvalidInput.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import date
+from decimal import Decimal
+from difflib import get_close_matches
+from functools import wraps
+from pathlib import Path
+from typing import Any, ParamSpec, Protocol, TypeVar
+
+from rackstream.domain.amounts import parse_amount, parse_quantity
+from rackstream.domain.signing.codec import parse_address, reference_of
+from rackstream.errors import InvalidInput, Malformed, OutOfRange, RackstreamError
+from rackstream.formatting import parse_utc
+from rackstream.kit.cli.accounts import find_signer
+from rackstream.option_names import spelled_as
+from rackstream.types import Address
+
+_Parameters = ParamSpec("_Parameters")
+_Value = TypeVar("_Value")
+
+
+class HasAddress(Protocol):
+    @property
+    def address(self) -> str: ...
+
+
+class HasClusterId(Protocol):
+    @property
+    def cluster_id(self) -> int: ...
+
+
+Amount = int | str | Decimal | float
+"""Dollars or shares, with up to six decimals: `500`, `"1,234.50"`, `Decimal("0.55")`."""
+
+Count = int | str
+"""A whole number."""
+
+AccountName = str | HasAddress
+"""An address, an alias such as `"TEST::1"`, or an account object."""
+
+ClusterName = int | str | HasClusterId
+"""A cluster's id, the symbol of its share, or a result such as `clusters()[0]`."""
+
+Time = str | date
+"""A date or a time in UTC, without a time zone: `"2030-01-31 12:00"`."""
+
+File = str | Path
+
+
+def keywords(
+    **aliases: str,
+) -> Callable[[Callable[_Parameters, _Value]], Callable[_Parameters, _Value]]:
+    """Let a verb accept other spellings of its keywords, and raise InvalidInput for unknown ones.
+
+    An option whose value is None, False or an empty list keeps its default.
+    """
+
+    def decorate(verb: Callable[_Parameters, _Value]) -> Callable[_Parameters, _Value]:
+        known = inspect.signature(verb).parameters
+
+        @wraps(verb)
+        def checked(*arguments: Any, **given: Any) -> _Value:
+            options = {}
+            for spelling, value in given.items():
+                name = aliases.get(spelling, spelling.replace("-", "_"))
+                is_required = name in known and known[name].default is inspect.Parameter.empty
+                if _is_absent(value) and not is_required:
+                    continue
+                if name not in known:
+                    raise _unknown_keyword(verb.__name__, name, list(known))
+                options[name] = value
+            return verb(*arguments, **options)
+
+        return checked
+
+    return decorate
+
+
+def optional(
+    convert: Callable[..., _Value], name: str, value: object, *limits: object
+) -> _Value | None:
+    """Convert a value that may be left out."""
+    return None if _is_absent(value) else convert(name, value, *limits)
+
+
+def each(convert: Callable[[str, object], _Value], name: str, given: object) -> list[_Value]:
+    """Convert a repeatable option, which is one value or a list."""
+    values = given if isinstance(given, list | tuple) else [given]
+    return [convert(name, value) for value in values if not _is_absent(value)]
+
+
+def text(name: str, value: object) -> str:
+    """Write a value as a person would type it. Of a list, the last entry counts, as with a repeated
+    flag. Raises Malformed for a float that is not exact."""
+    if _is_absent(value) or value is True:
+        raise InvalidInput(f"{name} needs a value", value=value)
+    if isinstance(value, list | tuple):
+        return text(name, value[-1])
+    if isinstance(value, float):
+        parse_amount(abs(value), name)
+    return str(getattr(value, "address", value))
+
+
+def dollars(name: str, value: object) -> int:
+    """Convert dollars to 10⁻⁶ dollars."""
+    with _reading(name, value) as typed:
+        return parse_amount(typed, name)
+
+
+def shares(name: str, value: object) -> int:
+    """Convert shares to 10⁻⁶ shares."""
+    with _reading(name, value) as typed:
+        return parse_quantity(typed, name)
+
+
+def count(name: str, value: object, limits: tuple[int, int] | None = None) -> int:
+    with _reading(name, value, "a whole number") as typed:
+        number = int(typed)
+        if limits and not limits[0] <= number <= limits[1]:
+            raise OutOfRange(name, number, *limits)
+        return number
+
+
+def choice(name: str, value: object, choices: Sequence[str]) -> str:
+    with _reading(name, value) as typed:
+        if typed not in choices:
+            raise Malformed(name, value, " or ".join(map(repr, choices)))
+        return typed
+
+
+def switch(name: str, value: object) -> bool:
+    """Accept only True and False. A text such as "no" would otherwise count as True."""
+    if not isinstance(value, bool):
+        raise InvalidInput(f"{name} is {value!r}, expected True or False", value=value)
+    return value
+
+
+def address(name: str, value: object) -> Address:
+    with _reading(name, value) as typed:
+        if typed.lower().startswith("0x"):
+            return parse_address(typed, name)
+        return find_signer(typed).address
+
+
+def time(name: str, value: object) -> int:
+    """Convert a date or time in UTC to Unix seconds."""
+    with _reading(name, value, "a date in UTC without a zone, as '2030-01-31 12:00'") as typed:
+        return parse_utc(typed)
+
+
+def reference(name: str, value: object) -> bytes:
+    with _reading(name, value, "a text of up to 32 bytes, or 32 bytes in hexadecimal") as typed:
+        return reference_of(typed)
+
+
+def file(name: str, value: object) -> Path:
+    with _reading(name, value) as typed:
+        path = Path(os.path.expanduser(typed))  # noqa: PTH111 - it leaves an unknown user's name
+        if path.is_dir():
+            raise Malformed(name, typed, "a file, not a folder")
+        return path
+
+
+@contextmanager
+def _reading(name: str, value: object, expected: str = "another value") -> Iterator[str]:
+    """Yield a value's text. Programs rely on the code `invalid-input` for every refusal of it."""
+    typed = text(name, value)
+    try:
+        with spelled_as("keywords"):
+            yield typed
+    except RackstreamError as error:
+        raise InvalidInput(error.message, value=error.value, limit=error.limit) from None
+    except ValueError:
+        message = f"{name} is {typed!r}, expected {expected}"
+        raise InvalidInput(message, value=typed, limit=expected) from None
+
+
+def _is_absent(value: object) -> bool:
+    is_empty_list = isinstance(value, list | tuple) and not value
+    return value is None or value is False or is_empty_list
+
+
+def _unknown_keyword(verb: str, name: str, known: Sequence[str]) -> InvalidInput:
+    message = f"{verb}() has no keyword {name!r}"
+    if similar := get_close_matches(name, known, n=1):
+        message += f". Did you mean {similar[0]!r}?"
+    return InvalidInput(message, value=name)
