@@ -59,34 +59,28 @@ audit: $(RUNNABLE) ## Check every report and dollar of `make up` (RPC_URL=, REPO
 		$(BIN)/python -m rackstream audit --reporter $(or $(REPORTER),http://127.0.0.1:8101) \
 		--gateway $(or $(GATEWAY),http://127.0.0.1:8201) $(ARGS)
 
-# Quick and slow tests differ by folder. The longest suites are first, so that the workers end together.
+# Quick and slow tests differ by folder, and by tests/unit/slow.txt. The longest suites are first, so that the workers end together.
 QUICK := tests/smoke tests/unit
 SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibility tests/model tests/gas
-# Forge's searches for a sequence of calls that breaks an invariant are slow too.
-INVARIANTS := '*Invariants.t.sol'
+# Without paths, pytest would take only the quick tests.
+EVERYWHERE := -o testpaths=tests --units all
 WORKERS ?= 3
 # Slow tests wait more.
 test-slow: WORKERS = 4
 # The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
 PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 
-# Runs pytest on the given folders, and forge with the given options beside it. Forge's output follows pytest's.
-# It has a lower priority, because a test's services keep polling for as long as the test waits for a core.
-with_forge = log=$$(mktemp); nice -n 5 forge test --summary $(2) >"$$log" 2>&1 & forge=$$!; \
-	trap 'kill $$forge 2>/dev/null; rm -f "$$log"' EXIT; trap 'exit 130' INT TERM; \
-	$(PYTEST) $(1); status=$$?; wait $$forge || status=1; cat "$$log"; exit $$status
-
 .PHONY: test
 test: $(READY) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
-	@$(if $(ARGS),$(PYTEST) $(ARGS),$(call with_forge,$(QUICK),--no-match-path $(INVARIANTS)))
+	@$(if $(ARGS),$(PYTEST) $(EVERYWHERE) $(ARGS),$(PYTEST) -q $(QUICK) --units quick --forge quick)
 
 .PHONY: test-slow
 test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, models, invariants, gas
-	@$(call with_forge,$(SLOW),--match-path $(INVARIANTS))
+	@$(PYTEST) $(SLOW) tests/unit --units slow --forge default
 
 .PHONY: test-all
 test-all: $(READY) ## Run the quick and the slow tests
-	@$(call with_forge,$(SLOW) $(QUICK))
+	@$(PYTEST) $(SLOW) $(QUICK) --forge default
 
 .PHONY: check
 check: $(READY) ## Formatters, linters, types, slither, architecture rules
@@ -113,7 +107,7 @@ bench: $(READY) ## Measure speed (AREA=domain; all areas without it)
 verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises, prove, chaos, launch or wallets; MINUTES=, MUTANTS=n or all, SEED=)
 	@case "$(KIND)" in \
 	fuzz) FOUNDRY_FUZZ_RUNS=5000 FOUNDRY_INVARIANT_RUNS=400 FOUNDRY_INVARIANT_DEPTH=500 forge test --summary && \
-		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property -o testpaths=tests $(ARGS) && \
+		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property $(EVERYWHERE) $(ARGS) && \
 		$(BIN)/python -m tests.fuzzing $(if $(MINUTES),--minutes $(MINUTES));; \
 	mutate) $(BIN)/python -m tests.mutation $(if $(MUTANTS),--mutants $(MUTANTS)) $(ARGS);; \
 	promises) $(BIN)/python -m tests.mutation.promises $(ARGS);; \

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 import re
-import shlex
 import subprocess
 import tempfile
 from collections import Counter
@@ -18,13 +18,13 @@ _PROGRESS_SECONDS = 15
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--forge", metavar="OPTIONS", help="also run `forge test OPTIONS`")
+    parser.addoption("--forge", metavar="PROFILE", help="also run `forge test` with this profile")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    options = config.getoption("forge")
-    if options is not None and not hasattr(config, "workerinput"):
-        config.pluginmanager.register(ForgeRun(shlex.split(options)))
+    profile = config.getoption("forge")
+    if profile is not None and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(ForgeRun(profile))
 
 
 def forge_counts(output: str, status: int) -> Counter[str]:
@@ -37,11 +37,13 @@ def forge_counts(output: str, status: int) -> Counter[str]:
 
 
 class ForgeRun:
-    def __init__(self, options: list[str]) -> None:
+    def __init__(self, profile: str) -> None:
         self._log = tempfile.NamedTemporaryFile("r", encoding="utf-8")  # noqa: SIM115
         with open(self._log.name, "w") as output:
-            command = ["forge", "test", *options]
-            self._forge = subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT)
+            environment = {**os.environ, "FOUNDRY_PROFILE": profile}
+            self._forge = subprocess.Popen(
+                ["forge", "test"], env=environment, stdout=output, stderr=subprocess.STDOUT
+            )
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, None, None]:
