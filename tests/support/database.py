@@ -26,8 +26,7 @@ class Postgres(EmbeddedPostgres):
     def stop_housekeeping(self) -> None:
         """Vacuum would visit each of the tests' many databases once a minute."""
         with self._connect() as connection:
-            for setting in ("autovacuum", "full_page_writes", "jit"):
-                connection.execute(f"alter system set {setting} = off")
+            connection.execute("alter system set autovacuum = off")
             connection.execute("select pg_reload_conf()")
 
     @cached_property
@@ -49,10 +48,9 @@ def postgres() -> Iterator[Postgres]:
     # Not below pytest's folder, which only its owner may enter: root's server is another user.
     with (
         TemporaryDirectory(prefix="rackstream-postgres-", dir=_memory_folder()) as folder,
-        Postgres(Path(folder) / "data") as server,
-    ):
         # Tests kill processes, never the machine: what they commit need not reach the disk.
-        server.stop_flushing()
+        Postgres(Path(folder) / "data", is_disposable=True) as server,
+    ):
         server.stop_housekeeping()
         yield server
 

@@ -65,10 +65,9 @@ class Postgres:
 
         def start() -> None:
             is_new = not self._data.exists()
+            self._server.is_disposable = is_disposable
             self.start()
             supervisor.add(self)
-            if is_disposable:
-                self._server.stop_flushing()
             if is_new:
                 first, *others = databases
                 migrate(self.url(first))

@@ -49,6 +49,12 @@ _CONFIGURATION: Final = """
 max_connections = 200
 log_min_messages = fatal
 """
+_DISPOSABLE: Final = """
+fsync = off
+full_page_writes = off
+jit = off
+wal_init_zero = off
+"""
 
 
 @dataclass(frozen=True)
@@ -67,7 +73,9 @@ class EmbeddedPostgres:
     `start` attaches to it. `stop` ends the server for all its users.
     """
 
-    def __init__(self, data_dir: Path) -> None:
+    def __init__(self, data_dir: Path, *, is_disposable: bool = False) -> None:
+        """With `is_disposable`, new data is never flushed, so a machine crash can lose it."""
+        self.is_disposable = is_disposable
         self.data_dir = data_dir.resolve()
         self._pid_file = self.data_dir / "postmaster.pid"
         self._server: _Server | None = None
@@ -126,19 +134,15 @@ class EmbeddedPostgres:
         """Return the path of a PostgreSQL program, such as pg_dump, that matches this server."""
         return self._running().programs.folder / name
 
-    def stop_flushing(self) -> None:
-        """Disable `fsync` permanently. Use only for data that need not survive a machine crash."""
-        with self._connect() as connection:
-            connection.execute("alter system set fsync = off")
-            connection.execute("select pg_reload_conf()")
-
     def _create(self, programs: Programs) -> None:
         # A server whose folder was deleted runs on for a minute, and then removes the new socket.
         for process in filter(self._is_server, psutil.process_iter()):
             self._end(process, signal.SIGQUIT)
-        programs.initdb(self.data_dir)
+        programs.initdb(self.data_dir, is_flushed=not self.is_disposable)
         with (self.data_dir / "postgresql.conf").open("a", encoding="utf-8") as configuration:
             configuration.write(_CONFIGURATION)
+            if self.is_disposable:
+                configuration.write(_DISPOSABLE)
 
     def _launch(self, programs: Programs) -> _Server:
         options = ["-D", str(self.data_dir), "-h", "", "-k", str(self._socket_folder(programs))]

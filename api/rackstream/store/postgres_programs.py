@@ -59,9 +59,11 @@ class Programs:
             _let_others_traverse(folder)
             shutil.chown(folder, self.user, pwd.getpwnam(self.user).pw_gid)
 
-    def initdb(self, data: Path) -> None:
+    def initdb(self, data: Path, *, is_flushed: bool) -> None:
         """Fill an empty data folder. The user's locale is ignored, as it may not be installed."""
         options = ["--auth=trust", "--encoding=utf8", "--locale=C", "--username=postgres"]
+        if not is_flushed:
+            options.append("--no-sync")
         if not re.search(r'["$`\\]', str(self.folder)):
             self._run("initdb", options, data)
             return

@@ -6,10 +6,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rackstream.domain.signing.eip712 import agent_domain
+from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry import verification
 from rackstream.domain.telemetry.packed_batches import PackedBatch
-from rackstream.domain.telemetry.samples import Sample, SampleBatch, sign_batch
+from rackstream.domain.telemetry.samples import Sample, SampleBatch, sample_leaves, sign_batch
+from rackstream.errors import BadSignature
 from rackstream.types import EnergySource
 
 AGENT = Signer(bytes([1]) * 32)
@@ -41,6 +43,18 @@ def test_reading__one_byte_changed_added_or_removed__equals_the_parser():
         for text in (b"", b"0", b"A", b",", b"]"):
             assert_same(body[:at] + text + body[at:])
             assert_same(body[:at] + text + body[at + 1 :])
+
+
+def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
+    count = verification.MIN_SAMPLES_FOR_ARRAYS + 3
+    samples = [
+        READING[0]._replace(gpu=bytes([at // 100]) * 32, at_ms=at, energy_mj=2**64 - 1 >> at % 64)
+        for at in range(count)
+    ]
+    body = body_of(samples)
+    good, changed = verification.verify_batches([body, body.replace(b":79}", b":0}", 1)], DOMAIN)
+    assert good.samples_root == merkle_root(sample_leaves(samples))
+    assert isinstance(changed, BadSignature)
 
 
 NUMBERS = st.sampled_from([1, 2, 10**15 - 1, 2**53, 2**63])

@@ -94,6 +94,12 @@ def _add_time(sums: Sequence[_Sums], series: TraceSeries, times: Sequence[int]) 
     for index, at in enumerate(times):
         following = times[index + 1] if index + 1 < len(times) else None
         own = at // HOUR_MS
+        if own < len(sums) and following is not None and following < (own + 1) * HOUR_MS:
+            # Most samples end within their hour.
+            covered = _held_ms(following - at, series.interval_ms)
+            sums[own].available_ms += covered
+            sums[own].busy_bps_ms += covered * series.busy_bps[index]
+            continue
         for number in (own, own + 1):
             start, end = number * HOUR_MS, (number + 1) * HOUR_MS
             if number >= len(sums) or at < start - _SIGHT_MS:

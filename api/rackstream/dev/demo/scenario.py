@@ -3,7 +3,7 @@
 For each epoch of the trace:
 
 1. Customers send the requests of that hour to the gateway and pay for each. The gateway collects
-   and settles the payments. As in reality, this overlaps with the previous hour's report (step 3).
+   and settles the payments. As in reality, this overlaps with the previous hour's steps 3 to 8.
 2. At half past the hour, holders carry out their planned trades and claims.
 3. The chain's clock moves past the end of the epoch. Agents send their samples, the reporters agree
    on the figures, and one of them posts the report. If that takes long, the clock moves on, so that
@@ -28,7 +28,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -39,7 +40,7 @@ from rackstream.dev.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
 from rackstream.dev.demo.share_loan import BORROWER, DemoShareLoan
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
-from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers
+from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers, Purchase
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
 from rackstream.dev.localnet.customers.request_plan import RequestPlan
 from rackstream.dev.localnet.dev_accounts import Account
@@ -49,7 +50,6 @@ from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
-from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * 86_400
@@ -61,9 +61,9 @@ CONFIRMATIONS = 32
 blocks than this between two checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
 """The number of empty blocks mined after each report, to make the gateway's collections final."""
-_REQUESTS_A_CHECKPOINT = 100
-"""The number of requests between two checkpoints. It bounds the blocks mined in between: ten of
-these requests use x402, with up to two transactions each."""
+_PAYMENTS_A_CHECKPOINT = 10
+"""The number of x402 payments between two checkpoints. It bounds the blocks mined in between: each
+payment takes up to two transactions."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04
@@ -110,6 +110,17 @@ class Act:
     at: int
     words: str
     perform: Callable[[], Awaitable[object]]
+
+
+@asynccontextmanager
+async def _meanwhile(work: Coroutine[None, None, None]) -> AsyncIterator[asyncio.Task[None]]:
+    """Run `work` during the `with` block, and then wait for it."""
+    task = asyncio.create_task(work)
+    try:
+        yield task
+        await task
+    finally:
+        task.cancel()
 
 
 @dataclass
@@ -160,32 +171,19 @@ class DemoScenario:
 
     async def replay(self) -> None:
         """Replay all epochs. Raises ScenarioFailure if one does not become final in time."""
-        await self._sell(self.plan.hours[0])
+        purchases = self.customers.assign(self.plan.hours[0])
+        await self._sell_by_x402(purchases)
+        await self._sell_by_voucher(purchases)
         for number, epoch in enumerate(self.epochs):
             await self._perform_until(epoch_end(Epoch(epoch)))
             await self._kept(partial(self.chain.move_to, epoch_end(Epoch(epoch)) + 1))
             following = self.plan.hours[number + 1] if epoch != self.epochs[-1] else ()
-            selling = asyncio.create_task(self._sell(following))
-            try:
+            purchases = self.customers.assign(following)
+            # Each step that mostly waits runs beside one that mostly computes.
+            async with _meanwhile(self._sell_by_x402(purchases)) as selling:
                 await self._kept(partial(self._until_final, epoch, selling))
-                statements = await self.market.statements(epoch) if self.market else []
-                await selling
-            finally:
-                selling.cancel()
-            await self._confirm()
-            if epoch == self.epochs[-1]:
-                await self._until_collected()
-            if self.market is None:
-                await self.lease_customers.pay(await self._reading())
-            else:
-                await self.market.settle(statements)
-            await self.lease_customers.distribute()
-            await self._financiers.after_epoch()
-            if self.share_loan is not None:
-                await self.share_loan.collect()
-                if 2 * (number + 1) >= len(self.epochs):
-                    await self.share_loan.borrow()
-            await self._look(epoch)
+            async with _meanwhile(self._sell_by_voucher(purchases)):
+                await self._pay_for(epoch)
             await self.chain.checkpoint()
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
@@ -221,11 +219,33 @@ class DemoScenario:
             return [holder.address, self.share_loan.wallet]
         return [holder.address]
 
-    async def _sell(self, requests: Sequence[LlmRequest]) -> None:
+    async def _pay_for(self, epoch: int) -> None:
+        """Carry out steps 4 to 8 for a final epoch."""
+        statements = await self.market.statements(epoch) if self.market else []
+        await self._confirm()
+        if epoch == self.epochs[-1]:
+            await self._until_collected()
+        if self.market is None:
+            await self.lease_customers.pay(await self._reading())
+        else:
+            await self.market.settle(statements)
+        await self.lease_customers.distribute()
+        await self._financiers.after_epoch()
+        if self.share_loan is not None:
+            await self.share_loan.collect()
+            if 2 * (epoch - self.epochs[0] + 1) >= len(self.epochs):
+                await self.share_loan.borrow()
+        await self._look(epoch)
+
+    async def _sell_by_x402(self, purchases: Sequence[Purchase]) -> None:
         await self.customers.wait_for_gateway_clock()
-        for at in range(0, len(requests), _REQUESTS_A_CHECKPOINT):
-            await self.customers.ask(requests[at : at + _REQUESTS_A_CHECKPOINT])
+        chosen = [purchase for purchase in purchases if purchase.is_x402]
+        for at in range(0, len(chosen), _PAYMENTS_A_CHECKPOINT):
+            await self.customers.buy(chosen[at : at + _PAYMENTS_A_CHECKPOINT])
             await self._kept(self._until_settled)
+
+    async def _sell_by_voucher(self, purchases: Sequence[Purchase]) -> None:
+        await self.customers.buy(purchase for purchase in purchases if not purchase.is_x402)
 
     async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
         """Run the callback `reach`, then save a checkpoint. If the node restarted meanwhile, the

@@ -61,6 +61,8 @@ def main() -> int:
 
 def _run_service(request: dict[str, Any]) -> int:
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    # Linux divides a busy CPU among sessions, so in one session all services would get one share.
+    os.setsid()
     end_with_parent()
     name_process(request["name"])
     with open(os.devnull) as nothing, Path(request["log"]).open("ab") as log:

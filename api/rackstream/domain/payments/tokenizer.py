@@ -23,6 +23,8 @@ MAX_PROMPT_TOKENS: Final = 1_000_000
 _TOKEN: Final = re.compile(
     r" ?[^\W\d_]{1,8}| ?\d{1,3}| ?[^\w\s]{1,3}| ?_{1,3}|\s{1,8}(?!\S)|\s{1,8}"
 )
+# The same for ASCII text, in which letters need no lookup in Unicode's tables.
+_ASCII_TOKEN: Final = re.compile(_TOKEN.pattern.replace(r"[^\W\d_]", "[A-Za-z]"))
 _TABLE_ROW: Final = re.compile(r"^[ \t]*\|.*$", re.MULTILINE)
 _PARAGRAPH: Final = re.compile(r"\n[^\S\n]*\n\s*")
 
@@ -33,7 +35,7 @@ def tokenize(text: str) -> list[str]:
 
 
 def count_tokens(text: str) -> int:
-    return len(_TOKEN.findall(text))
+    return len((_ASCII_TOKEN if text.isascii() else _TOKEN).findall(text))
 
 
 def count_chat_tokens(contents: Iterable[str]) -> int:
@@ -76,5 +78,7 @@ class PromptSource:
             raise OutOfRange("tokens", tokens, 1, MAX_PROMPT_TOKENS)
         # The step is prime, so the prompts' starts are distributed over the whole text.
         start = number * 7_919 % len(self.tokens)
-        rounds = -(-(start + tokens) // len(self.tokens))
-        return "".join((self.tokens * rounds)[start : start + tokens])
+        chosen = list(self.tokens[start : start + tokens])
+        while missing := tokens - len(chosen):
+            chosen += self.tokens[:missing]
+        return "".join(chosen)

@@ -27,6 +27,7 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS, Measured
 from rackstream.domain.telemetry.regular_nodes import merge_regular
 from rackstream.domain.telemetry.roster import Roster
+from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.shards import (
     PERIOD_MS,
     PERIODS,
@@ -36,7 +37,7 @@ from rackstream.domain.telemetry.shards import (
     StoredBatches,
     split_roots,
 )
-from rackstream.types import Epoch, GpuId
+from rackstream.types import Digest, Epoch, GpuId
 
 # The layout of a row of `Roster`.
 _GPU: Final = np.dtype(
@@ -163,6 +164,14 @@ def _canonical(samples: Columns, ids: NDArray[np.void], origin_ms: int) -> Colum
     return rows_of(samples, order)
 
 
+def samples_root(samples: Sequence[Sample]) -> Digest:
+    """Compute `SampleBatch.samples_root` on arrays, which is quicker for hundreds of samples."""
+    encoded = np.zeros(len(samples), _ENCODED_SAMPLE)
+    for name, column in zip(Sample._fields, zip(*samples, strict=True), strict=True):
+        encoded[name] = np.array(column, _ENCODED_SAMPLE[name])
+    return Digest(merkle_roots(np.zeros(len(samples), np.intp), _hashed(encoded)).tobytes())
+
+
 def _leaves(
     samples: Columns, positions: NDArray[Any], ids: NDArray[np.void], origin_ms: int
 ) -> NDArray[np.void]:
@@ -171,6 +180,10 @@ def _leaves(
     encoded["at_ms"] = samples["at"][positions].astype(np.int64) + origin_ms
     for name in _VALUES:
         encoded[name] = samples[name][positions]
+    return _hashed(encoded)
+
+
+def _hashed(encoded: NDArray[np.void]) -> NDArray[np.void]:
     return keccak256_array(keccak256_array(encoded.view(f"V{encoded.itemsize}")))
 
 

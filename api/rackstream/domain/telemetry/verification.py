@@ -21,7 +21,15 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.packed_batches import HEADER, SAMPLE, PackedBatch
 from rackstream.domain.telemetry.samples import batch_digest, parse_batch, sample_leaves
 from rackstream.errors import BadSignature, OutOfRange, RackstreamError
-from rackstream.types import BPS, MAX_BATCH_BYTES, MAX_BATCH_SAMPLES, ClusterId, EnergySource
+from rackstream.types import (
+    BPS,
+    MAX_BATCH_BYTES,
+    MAX_BATCH_SAMPLES,
+    ClusterId,
+    EnergySource,
+)
+
+MIN_SAMPLES_FOR_ARRAYS: Final = 512
 
 # The largest bigint in PostgreSQL.
 _MAX_SEQUENCE: Final = 2**63 - 1
@@ -37,6 +45,8 @@ _SAMPLE: Final = re.compile(
     rb'(\{"gpu":"0x([0-9a-f]{64})","atMs":%b,"busyBps":%b,"billableBps":%b,"energyMj":%b,'
     rb'"xid":(0|[1-9][0-9]{0,3})\})' % (4 * (_NUMBER,))
 )
+_TIME: Final = re.compile(rb'"atMs":([0-9]+),')
+_LONG_BYTES: Final = 8_192
 _SOURCES: Final = {source.label.encode(): source for source in EnergySource}
 
 Verified = PackedBatch | RackstreamError
@@ -50,6 +60,11 @@ def verify_batches(bodies: Sequence[bytes], domain: Eip712Domain) -> list[Verifi
 def _verified(body: bytes, domain: Eip712Domain) -> Verified:
     try:
         signed = parse_batch(body)
+        if len(signed.batch.samples) >= MIN_SAMPLES_FOR_ARRAYS:
+            from rackstream.domain.telemetry.shard_close import samples_root
+
+            # This fills the cached property.
+            vars(signed.batch)["samples_root"] = samples_root(signed.batch.samples)
         batch_id = signed.verify(domain)
     except RackstreamError as error:
         return error
@@ -58,10 +73,17 @@ def _verified(body: bytes, domain: Eip712Domain) -> Verified:
     return PackedBatch.of(batch_id, signed)
 
 
+def _is_backlog(body: bytes) -> bool:
+    """Whether a long batch begins with samples of different times."""
+    return len(body) > _LONG_BYTES and len(set(_TIME.findall(body, 0, _LONG_BYTES))) > 1
+
+
 def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
     """Verify and pack a canonical batch whose samples share one time. Return None for any other
     batch, including an invalid one."""
-    if len(body) > MAX_BATCH_BYTES or (match := _BATCH.fullmatch(body)) is None:
+    if len(body) > MAX_BATCH_BYTES or _is_backlog(body):
+        return None
+    if (match := _BATCH.fullmatch(body)) is None:
         return None
     cluster, agent, number, through, label, listed, signed = match.groups()
     found = _SAMPLE.findall(listed)

@@ -7,6 +7,7 @@ import asyncio
 
 import httpx
 
+from rackstream.deadline import Deadline
 from rackstream.errors import reason_of
 from rackstream.http_client import ConnectionPool, NotConnected, Origin
 
@@ -22,7 +23,24 @@ class FastTransport(httpx.AsyncBaseTransport):
         self._pools: dict[bytes, ConnectionPool] = {}
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        """Send a request. Raises httpx.ConnectError if nothing was sent, else httpx.ReadError."""
+        """Send a request. Raises httpx.ConnectError if nothing was sent, else httpx.ReadError or
+        httpx.ReadTimeout.
+
+        A request that is given up starts again from nothing. With a fixed limit, a busy machine
+        would never finish it.
+        """
+        deadline = Deadline(_TIMEOUT_SECONDS)
+        exchange = asyncio.create_task(self._exchange(request))
+        try:
+            while not exchange.done():
+                if deadline.has_passed():
+                    raise httpx.ReadTimeout("no answer in time", request=request)
+                await asyncio.wait([exchange], timeout=1)
+            return exchange.result()
+        finally:
+            exchange.cancel()
+
+    async def _exchange(self, request: httpx.Request) -> httpx.Response:
         url, body = request.url, await request.aread()
         if url.netloc not in self._pools:
             origin = Origin(f"{url.scheme}://{url.netloc.decode()}", _TIMEOUT_SECONDS)
@@ -32,10 +50,9 @@ class FastTransport(httpx.AsyncBaseTransport):
             header for header in request.headers.raw if header[0].lower() != b"content-length"
         ]
         try:
-            async with asyncio.timeout(_TIMEOUT_SECONDS):
-                with await pool.request(request.method, path, headers, body) as answer:
-                    while not answer.is_read:
-                        parts.append(await answer.read())
+            with await pool.request(request.method, path, headers, body) as answer:
+                while not answer.is_read:
+                    parts.append(await answer.read())
         except NotConnected as error:
             raise httpx.ConnectError(reason_of(error), request=request) from error
         except OSError as error:

@@ -55,6 +55,24 @@ _PATIENCE_SECONDS: Final = 90.0
 
 
 @dataclass(frozen=True)
+class Purchase:
+    """A request, and its number among all requests."""
+
+    number: int
+    request: LlmRequest
+
+    @property
+    def buyer(self) -> int:
+        """The index of the customer in `dev_accounts.CUSTOMERS`."""
+        place = self.number % sum(_PARTS)
+        return next(index for index in range(len(_PARTS)) if place < sum(_PARTS[: index + 1]))
+
+    @property
+    def is_x402(self) -> bool:
+        return dev_accounts.CUSTOMERS[self.buyer] is dev_accounts.PAYER_BY_REQUEST
+
+
+@dataclass(frozen=True)
 class Bill:
     """A request and its cost as known to the customer, in 10⁻⁶ dollars.
 
@@ -118,30 +136,36 @@ class InferenceCustomers:
         await self._get("/livez")
         await asyncio.sleep(CACHE_SECONDS)
 
-    async def ask(self, requests: Iterable[LlmRequest]) -> None:
+    def assign(self, requests: Sequence[LlmRequest]) -> list[Purchase]:
+        """Give each request the next number, which decides its customer and its prompt."""
+        first = self._asked
+        self._asked += len(requests)
+        return [Purchase(number, request) for number, request in enumerate(requests, first)]
+
+    async def ask(self, requests: Sequence[LlmRequest]) -> None:
+        await self.buy(self.assign(requests))
+
+    async def buy(self, purchases: Iterable[Purchase]) -> None:
         """Send all requests with their recorded lengths, and pay for them.
 
         Raises:
             ProcessFailure: A request was not answered in time, or was rejected.
         """
         self._exact.taken.clear()
-        buying = []
-        for request in requests:
-            buying.append(asyncio.create_task(self._buy(self._asked, request)))
-            self._asked += 1
+        buying = [asyncio.create_task(self._buy(purchase)) for purchase in purchases]
         try:
             await asyncio.gather(*buying)
         finally:
             for task in buying:
                 task.cancel()
 
-    async def _buy(self, number: int, request: LlmRequest) -> None:
-        place = number % sum(_PARTS)
-        buyer = next(index for index in range(len(_PARTS)) if place < sum(_PARTS[: index + 1]))
+    async def _buy(self, purchase: Purchase) -> None:
+        buyer = purchase.buyer
+        request = purchase.request
         async with self._turns[buyer]:
             body = {
                 "model": MODEL,
-                "prompt": self._source.prompt(number, request.context_tokens),
+                "prompt": self._source.prompt(purchase.number, request.context_tokens),
                 "max_tokens": request.generated_tokens,
                 "ignore_eos": True,
             }
@@ -183,7 +207,7 @@ class InferenceCustomers:
 
     @property
     def taken(self) -> Sequence[Authorization]:
-        """The x402 payments for the requests answered during the latest call of `ask`."""
+        """The x402 payments for the requests answered during the latest call of `buy`."""
         return self._exact.taken
 
     async def charged(self) -> Charged:
