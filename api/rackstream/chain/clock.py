@@ -22,6 +22,7 @@ CACHE_SECONDS = 0.075
 # is better than a long blocking call.
 TIMEOUT_SECONDS = 1.0
 PAUSE_AFTER_FAILURE_SECONDS = 0.5
+_SLOW_READING_REUSE = 8
 
 _FAILURES = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError)
 
@@ -57,7 +58,9 @@ class ChainClock:
     def now(self) -> int:
         with self._lock:
             if time.monotonic() >= self._read_again_at:
+                started = time.monotonic()
                 self._refresh()
+                self._keep_longer_if_slow(time.monotonic() - started)
             if self._time is None:
                 raise ChainUnavailable(self.url, "the node has not responded yet")
             return self._time
@@ -71,6 +74,12 @@ class ChainClock:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
+
+    def _keep_longer_if_slow(self, seconds: float) -> None:
+        """Reuse a slow reading for longer. On a busy machine, the caller's event loop would
+        otherwise do little but wait for the time."""
+        if self._time is not None and 0 < self._cache_seconds < seconds:
+            self._read_again_at += _SLOW_READING_REUSE * seconds
 
     def _refresh(self) -> None:
         try:

@@ -52,6 +52,8 @@ def _serve(settings: NgramSettings) -> int:
             log_config=None,
             access_log=False,
             server_header=False,
+            # Far longer than a gateway keeps an idle connection, even on a busy machine.
+            timeout_keep_alive=120,
             timeout_graceful_shutdown=5,
         )
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 
@@ -46,6 +47,22 @@ def test_now__while_cached__sends_one_request(node):
         _mine_at(node, first + 1_000)
 
         assert clock.now() == first
+
+
+def test_now__slow_node__blocks_the_caller_for_little_of_its_time(monkeypatch):
+    def slow_reading():
+        nonlocal seconds
+        seconds += 1
+        return 7
+
+    seconds = 0
+    clock = ChainClock("http://127.0.0.1", LOCAL_CHAIN_ID)
+    monkeypatch.setattr(clock, "_newest_block_time", slow_reading)
+    monkeypatch.setattr("rackstream.chain.clock.time", SimpleNamespace(monotonic=lambda: seconds))
+    for _ in range(100):
+        assert clock.now() == 7
+        seconds += 1
+    assert 105 < seconds < 115
 
 
 def test_now__node_never_reached__is_unavailable(node):
