@@ -7,6 +7,7 @@ import json
 import re
 import sys
 import tarfile
+from contextlib import chdir
 
 import httpx
 import pytest
@@ -21,7 +22,11 @@ from tests.support.ngram import NgramProcess
 from tests.support.own_node import Node
 from tests.support.ports import standing_ports
 
-RECEIPT_IN_BACKUP = {"15b924b": None, "399b190": "7355cc7f8cab89d2fd300a6f9b989233"}
+RECEIPT_IN_BACKUP = {
+    "15b924b": None,
+    "399b190": "7355cc7f8cab89d2fd300a6f9b989233",
+    "3eec50b": "8be2e11bc0b197bd980b2e4196311bd2",
+}
 """The receipt of one request, by release. 15b924b could make no backup."""
 
 
@@ -38,17 +43,25 @@ def home(release, tmp_path_factory):
     return folder
 
 
-@pytest.fixture(scope="module")
-def node(home):
-    """The chain and the model server. The files get their addresses, and the folder's new path."""
-    node, model_server = Node(), NgramProcess(home).start()
+def stored_node(home):
+    """Start the folder's chain. The files get its address, and the folder's new path."""
+    node = Node()
     newest = int(json.loads((home / "anvil.json").read_text())["block"]["timestamp"], 16)
     node.start(84_532, 1, "--load-state", str(home / "anvil.json"), "--timestamp", str(newest))
-    for name in ("rack/rackstream.toml", "rack/var/fleet.json", "config/rackstream/profiles.json"):
-        text = (home / name).read_text().replace("/home/operator", str(home))
-        text = text.replace("http://127.0.0.1:24101", node.url)
-        (home / name).write_text(text.replace("http://127.0.0.1:24102", model_server.url))
+    for file in (home / "rack/rackstream.toml", home / "config/rackstream/profiles.json"):
+        text = file.read_text().replace("/home/operator", str(home))
+        file.write_text(text.replace("http://127.0.0.1:24101", node.url))
     node.rpc("anvil_mine", hex(100), hex(0))
+    return node
+
+
+@pytest.fixture(scope="module")
+def node(home):
+    """The chain and the model server."""
+    node = stored_node(home)
+    model_server = NgramProcess(home).start()
+    for file in (home / "rack/rackstream.toml", home / "rack/var/fleet.json"):
+        file.write_text(file.read_text().replace("http://127.0.0.1:24102", model_server.url))
     yield node
     model_server.stop()
     node.kill()
@@ -73,12 +86,10 @@ def test_apply__on_the_released_folder__changes_nothing(home, node):
     assert json.loads((home / "rack/var/fleet.json").read_text()) == json.loads(fleet)
 
 
-def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(
-    release, home, node, monkeypatch
-):
+def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(release, home, node):
     if receipt := RECEIPT_IN_BACKUP[release]:
-        monkeypatch.chdir(home / "rack")
-        assert "Restored." in run(home, "restore", "backups/first.tar", "--yes")
+        with chdir(home / "rack"):
+            assert "Restored." in run(home, "restore", "backups/first.tar", "--yes")
     file = home / "rack/rackstream.toml"
     file.write_text(re.sub(r"\[(keeper|web)\].*\nport.*", "", file.read_text()))
     services = ("ORACLE", "GATEWAY", "AGENT")
