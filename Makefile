@@ -72,6 +72,7 @@ PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --di
 
 .PHONY: test
 test: $(READY) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
+	@echo "test: compiling and collecting the tests"
 	@$(if $(ARGS),$(PYTEST) $(EVERYWHERE) $(ARGS),$(PYTEST) -q $(QUICK) --units quick --forge quick)
 
 .PHONY: test-slow

@@ -72,7 +72,7 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
     output.print()
     for what, path in files.items():
         output.print(f"{what:9}{escape(str(path))}", soft_wrap=True, highlight=False)
-    if result.succeeded:
+    if all(equation.holds for equation in result.equations):
         command = "make up" if "MAKELEVEL" in os.environ else "rackstream up"
         output.print(f"Next: `{command}` keeps this system running, with web pages to invest on.")
 
