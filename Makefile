@@ -6,8 +6,9 @@ SHELL := /bin/sh
 PYTHON ?=
 export HOST_PATH := $(PATH)
 BIN := .venv/bin
-# An environment that can run Rackstream, and one that can also test and check it.
+# An environment that can run Rackstream, one that can also run the quick tests, and one for everything.
 RUNNABLE := .runnable
+TESTABLE := .testable
 READY := .ready
 
 # The same as `.toolchain/activate` sets. Bytecode is wanted: without it every start takes twice as long.
@@ -25,12 +26,12 @@ help: ## Say what the commands are
 	@echo; echo "Needs Python 3.11, 3.12 or 3.13 and make; the rest comes from PyPI and npm. PYTHON=… names an interpreter."
 
 # The script decides what is missing: file times show neither a moved clone nor a removed package.
-.PHONY: $(RUNNABLE) $(READY)
-$(RUNNABLE) $(READY):
+.PHONY: $(RUNNABLE) $(TESTABLE) $(READY)
+$(RUNNABLE) $(TESTABLE) $(READY):
 	@python=$(if $(PYTHON),"$(PYTHON)",$$(PATH="$$HOST_PATH"; for name in python3 python3.13 python3.12 python3.11 python; do \
 		command -v $$name && break; done)); \
 	if [ -z "$$python" ]; then echo "setup: no Python on PATH; 3.11, 3.12 or 3.13 is needed" >&2; exit 1; fi; \
-	PATH="$$HOST_PATH" "$$python" -m scripts._toolchain.environment --python "$(PYTHON)" $(if $(filter $(READY),$@),--development)
+	PATH="$$HOST_PATH" "$$python" -m scripts._toolchain.environment --python "$(PYTHON)" --purpose $(@:.%=%)
 
 .PHONY: setup
 setup: $(READY) ## Make .venv and .toolchain from the lock files
@@ -71,7 +72,7 @@ test-slow: WORKERS = 4
 PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 
 .PHONY: test
-test: $(READY) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
+test: $(if $(ARGS),$(READY),$(TESTABLE)) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
 	@echo "test: compiling and collecting the tests"
 	@$(if $(ARGS),$(PYTEST) $(EVERYWHERE) $(ARGS),$(PYTEST) -q $(QUICK) --units quick --forge quick)
 

@@ -2,7 +2,7 @@
 tools.
 
 Run by `make` with whatever Python the machine has (`--python` names another); needs only the
-standard library. Tools for tests and checks come only with `--development`, and then stay. What is
+standard library. Tools for tests and checks come only with `--purpose`, and then stay. What is
 in place is left alone, so a warm run ends at once. Concurrent runs wait for each other.
 """
 
@@ -27,8 +27,9 @@ STAMP = TOOLCHAIN / "environment"
 """A digest of the last complete set-up's inputs, then the paths that it installed."""
 UNFINISHED = TOOLCHAIN / "installing"
 """Exists while packages are installed. An interruption can leave half a package."""
-DEVELOPMENT = TOOLCHAIN / "ready"
-"""The mark of an environment with the tools for tests and checks."""
+PURPOSES = ("runnable", "testable", "ready")
+"""To run Rackstream; also its quick tests; also everything else. A file of that name in
+`.toolchain` shows that it was asked for."""
 LOG = TOOLCHAIN / "setup.log"
 LOCK_FILE = ROOT / "requirements.lock"
 
@@ -95,10 +96,10 @@ def is_usable(python: Path) -> bool:
     return os.fsencode(f" {VENV}\n") in configuration.read_bytes()
 
 
-def inputs_digest(is_development: bool) -> str:
+def inputs_digest(purpose: str) -> str:
     files = [LOCK_FILE, ROOT / "package-lock.json", *sorted(Path(__file__).parent.glob("*.py"))]
     contents = b"".join(file.read_bytes() for file in files)
-    return hashlib.sha256(contents + os.fsencode(f"{ROOT} {is_development}")).hexdigest()
+    return hashlib.sha256(contents + os.fsencode(f"{ROOT} {purpose}")).hexdigest()
 
 
 def installed_paths() -> list[str]:
@@ -107,12 +108,12 @@ def installed_paths() -> list[str]:
     return [str(path.relative_to(ROOT)) for pattern in patterns for path in ROOT.glob(pattern)]
 
 
-def is_current(is_development: bool) -> bool:
+def is_current(purpose: str) -> bool:
     """Whether the last set-up had the same inputs, and all that it installed is still there."""
     if not STAMP.exists():
         return False
     digest, *paths = STAMP.read_text().split("\n")
-    return digest == inputs_digest(is_development) and all((ROOT / path).exists() for path in paths)
+    return digest == inputs_digest(purpose) and all((ROOT / path).exists() for path in paths)
 
 
 def say(text: str) -> None:
@@ -168,26 +169,28 @@ def compile_common_imports(python: Path, is_development: bool) -> list[subproces
     ]
 
 
-def set_up(asked: str | None, is_development: bool) -> None:
+def set_up(asked: str | None, purpose: str) -> None:
+    is_development = purpose != "runnable"
     STAMP.unlink(missing_ok=True)
     python = ensure_packages(asked, is_development)
     put_sources_on_path(python)
     compiling = compile_common_imports(python, is_development)
     toolchain = [str(python), str(ROOT / "scripts" / "_toolchain" / "toolchain.py")]
-    status = subprocess.run(toolchain + ["--development"] * is_development, cwd=ROOT).returncode
+    if purpose == "ready":
+        toolchain.append("--development")
+    status = subprocess.run(toolchain, cwd=ROOT).returncode
     for process in compiling:
         process.wait()
     if status != 0:
         sys.exit(1)
-    if is_development:
-        DEVELOPMENT.touch()
-    STAMP.write_text("\n".join([inputs_digest(is_development), *installed_paths()]))
+    (TOOLCHAIN / purpose).touch()
+    STAMP.write_text("\n".join([inputs_digest(purpose), *installed_paths()]))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Make .venv and .toolchain from the lock files.")
     parser.add_argument("--python", help="the interpreter to make .venv with")
-    parser.add_argument("--development", action="store_true", help="also install tests' tools")
+    parser.add_argument("--purpose", choices=PURPOSES, default=PURPOSES[0])
     arguments = parser.parse_args()
     if sys.version_info < (3, 8):
         sys.exit(f"setup: Python {SUPPORTED_WORDS} is needed; this is {sys.version.split()[0]}")
@@ -201,9 +204,10 @@ def main() -> None:
             say("another run is setting up; waiting for it")
             fcntl.flock(lock, fcntl.LOCK_EX)
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-        is_development = arguments.development or DEVELOPMENT.exists()
-        if not is_current(is_development):
-            set_up(arguments.python or None, is_development)
+        earlier = [name for name in PURPOSES if (TOOLCHAIN / name).exists()]
+        purpose = max([arguments.purpose, *earlier], key=PURPOSES.index)
+        if not is_current(purpose):
+            set_up(arguments.python or None, purpose)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 Run by `make` with the environment's own Python; needs nothing but the two lock files. Idempotent:
 a stamp holding the lock's digest tells whether anything has to be done. The packages that only
-tests use come with `--development`.
+slow tests use come with `--development`.
 """
 
 from __future__ import annotations

@@ -296,6 +296,8 @@ def test_environment__in_the_services__read_by_the_settings_alone():
     readers = {
         _room(_name(path))
         for path in _sources()
+        # It only passes the environment on to PostgreSQL, which may need LD_LIBRARY_PATH.
+        if path.name != "postgres_programs.py"
         for node in ast.walk(python_tree(path))
         if (isinstance(node, ast.Attribute) and node.attr in ("environ", "getenv", "environb"))
         or (isinstance(node, ast.Name) and node.id in ("environ", "getenv"))

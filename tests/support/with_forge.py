@@ -21,6 +21,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--forge", metavar="PROFILE", help="also run `forge test` with this profile")
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     profile = config.getoption("forge")
     if profile is not None and not hasattr(config, "workerinput"):

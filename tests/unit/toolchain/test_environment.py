@@ -103,13 +103,13 @@ def test_is_usable__installation_was_interrupted__not(checkout, monkeypatch):
 def test_is_current__another_tool_changed_packages__only_additions_are_accepted(checkout):
     (packages,) = checkout.glob(".venv/lib/*/site-packages")
     (packages / "fastapi-1.dist-info").mkdir()
-    stamp = [environment.inputs_digest(is_development=False), *environment.installed_paths()]
+    stamp = [environment.inputs_digest("runnable"), *environment.installed_paths()]
     environment.STAMP.write_text("\n".join(stamp))
     (packages / "jupyter-1.dist-info").mkdir()
-    assert environment.is_current(is_development=False)
-    assert not environment.is_current(is_development=True)
+    assert environment.is_current("runnable")
+    assert not environment.is_current("ready")
     (packages / "fastapi-1.dist-info").rename(packages / "fastapi-2.dist-info")
-    assert not environment.is_current(is_development=False)
+    assert not environment.is_current("runnable")
 
 
 def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_alone(
