@@ -43,3 +43,8 @@ def configure_search() -> None:
 def searched(examples: int) -> settings:
     """A decorator: `examples` examples, or DEEP_FACTOR times as many in the deep profile."""
     return settings(max_examples=examples * (DEEP_FACTOR if DEEP else 1))
+
+
+def seeds(count: int, *, deep: int) -> range:
+    """The seeds of a search without hypothesis: `count`, or `deep` in the deep profile."""
+    return range(deep if DEEP else count)

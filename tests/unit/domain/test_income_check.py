@@ -107,3 +107,13 @@ def test_check_income__only_its_own_months__show_a_fall_but_no_match():
     fallen = check(135, statements(lambda usd6, stop: usd6 // (3 if stop > 62 else 1)), None)
     assert (steady.result, steady.yardstick) == (Result.UNCHECKED, Basis.HISTORY)
     assert (fallen.result, fallen.yardstick) == (Result.LOW, Basis.HISTORY)
+
+
+def test_check_income__rented_gpus_are_mostly_idle__is_held_to_the_forecasts_hours():
+    rented = ClusterFigures(1, 8 * 150, ALL, ALL, ALL // 10, 0)
+    forecast = FORECAST._replace(sold_bps=10_000)
+    half = list(statements(lambda usd6, _: usd6 // 2))
+    young, old = (check(age, half, forecast, lambda _: rented) for age in (119, 120))
+    assert (young.result, old.result) == (Result.UNCHECKED, Result.UNCHECKED)
+    assert (young.is_warning, old.is_warning) == (False, True)
+    assert old.received_usd6 == pytest.approx(old.forecast_usd6 / 2, rel=0.05)

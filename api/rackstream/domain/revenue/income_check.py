@@ -1,22 +1,26 @@
-"""Compares the dollars that a cluster received with the value of its busy GPU-hours.
+"""Compares the dollars that a cluster received with the value of its GPU-hours.
 
-1. Each payment is assigned to the days that it is for, in proportion to their busy time.
-2. Each day's busy time comes from the reports. It is raised if the energy use shows more work.
-3. The compared period begins 71 days ago. Income for the last 41 days may not have arrived yet, so
-   the comparison is repeated with each of those days as the period's end.
-4. The result is `matches` if, in one of these periods, income reaches 60 % of the expected rent
-   (`Yardstick`). Otherwise it is `low`, or `unchecked` if less than three days' income is due.
+Busy time comes from the reports. It is raised if the energy use shows more work. The chain shows
+when money arrived, but only the operator says which days it is for. So there are two tests:
 
-All these periods begin on the same day. Otherwise, one good month could let a cluster pass the
-check for several months.
+1. `low` gives the operator every benefit of the doubt. Payments count for the days that they state.
+   The period begins 71 days ago, and may end on any of the last 41 days, whose income can be late.
+   The result is `low` if no such period reaches 60 % of the busy hours' value.
+2. `matches` gives none. Each payment is spread over the 30 days up to its arrival, and the period
+   is fixed: the 72 days that no later payment can reach. The income must also reach 75 % of the
+   hours that the forecast meant to sell; without a forecast, of the busy hours.
+
+Anything else is `unchecked`. Delays of up to 31 days can move 103 days' income into the 72. Half of
+that is 72 %, so an operator that passes on half cannot reach 75 % by its timing.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import accumulate
 from typing import Final, NamedTuple
 
 from rackstream.domain.revenue.outlook import rent_after_down
@@ -25,6 +29,7 @@ from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
 MIN_BPS: Final = 6_000
+MATCH_BPS: Final = 7_500
 MONTH_DAYS: Final = 30
 LATE_DAYS: Final = 31 + 10
 """The longest usual delay of income: a monthly statement comes ten days after the month ends."""
@@ -32,6 +37,10 @@ LATE_DAYS: Final = 31 + 10
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
 """The age of a cluster, in days, from which the result `unchecked` counts as a warning."""
+
+PROOF_DAYS: Final = 120
+"""The same age for income that is neither low nor enough. Before it, that is usual for an honest
+operator whose first payments were late."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
 """The days of history needed: those that are compared, and one earlier month as a benchmark."""
@@ -50,28 +59,39 @@ class Basis(StrEnum):
 
 
 class Yardstick(NamedTuple):
-    """The expected rent of a busy GPU-hour on day `since`, and its change per year."""
+    """The expected rent of a GPU-hour on day `since`, and its change per year. `sold_bps` is the
+    part of all hours that a forecast meant to sell."""
 
     basis: Basis
     rent_usd6: int
     since: int = 0
     change_bps: int = 0
+    sold_bps: int = 0
 
     def value_down_usd6(self, day: Day) -> int:
+        return self._rent_down_usd6(day, day.busy_gpu_seconds)
+
+    def forecast_down_usd6(self, day: Day) -> int:
+        return self._rent_down_usd6(day, day.contracted_gpu_seconds * self.sold_bps // BPS)
+
+    def _rent_down_usd6(self, day: Day, gpu_seconds: int) -> int:
         months = max(day.number - self.since, 0) // MONTH_DAYS if self.change_bps else 0
         rent = rent_after_down(self.rent_usd6, self.change_bps, months)
-        return rent * day.busy_gpu_seconds // EPOCH_SECONDS
+        return rent * gpu_seconds // EPOCH_SECONDS
 
 
 class Day(NamedTuple):
     """A cluster's busy GPU time and income on one UTC day, numbered from 1970. The busy time
-    includes `hidden_gpu_seconds`: time reported as idle, although the energy use shows work."""
+    includes `hidden_gpu_seconds`: time reported as idle, although the energy use shows work.
+    `received_usd6` follows the payments' stated days, and `arrived_usd6` their arrival."""
 
     number: int
     busy_gpu_seconds: int
     hidden_gpu_seconds: int
     received_usd6: int
     has_statement: bool
+    contracted_gpu_seconds: int
+    arrived_usd6: int
 
 
 @dataclass(frozen=True)
@@ -81,6 +101,8 @@ class IncomeCheck:
     Attributes:
         age_days: The days since the cluster went live.
         hidden_gpu_seconds: The part of the busy time that was reported as idle.
+        expected_usd6: The value of the busy hours.
+        forecast_usd6: The value of the hours that the forecast meant to sell; 0 without one.
     """
 
     result: Result
@@ -91,6 +113,7 @@ class IncomeCheck:
     hidden_gpu_seconds: int = 0
     expected_usd6: int = 0
     received_usd6: int = 0
+    forecast_usd6: int = 0
 
     @property
     def missing_usd6(self) -> int:
@@ -102,7 +125,9 @@ class IncomeCheck:
 
     @property
     def is_warning(self) -> bool:
-        is_overdue = self.result is Result.UNCHECKED and self.age_days >= UNCHECKED_DAYS
+        is_compared = self.expected_usd6 and self.yardstick is not Basis.HISTORY
+        patience_days = PROOF_DAYS if is_compared else UNCHECKED_DAYS
+        is_overdue = self.result is Result.UNCHECKED and self.age_days >= patience_days
         return is_overdue or self.result is Result.LOW
 
 
@@ -123,16 +148,48 @@ def income_days(
         for day in known
     }
     received, stated = dict.fromkeys(known, 0), set[int]()
+    arrived: Counter[int] = Counter()
     for payment in payments:
+        net_usd6 = payment.amount_usd6 - payment.fees_usd6
+        spread = _arrival_days(payment)
+        for day in _overlap(spread, known):
+            arrived[day] += net_usd6 // len(spread)
         period = _days_of(payment, first)
-        days = range(max(period.start, known.start), min(period.stop, known.stop))
+        days = _overlap(period, known)
         work = sum(busy[day] for day in days)
-        usd6 = (payment.amount_usd6 - payment.fees_usd6) * len(days) // (len(period) or 1)
+        usd6 = net_usd6 * len(days) // (len(period) or 1)
         for day in days:
             received[day] += usd6 * busy[day] // work if work else usd6 // len(days)
         if payment.source is Source.OUTSIDE:
             stated.update(days)
-    return [Day(day, busy[day], hidden[day], received[day], day in stated) for day in known]
+    return [
+        Day(
+            number=day,
+            busy_gpu_seconds=busy[day],
+            hidden_gpu_seconds=hidden[day],
+            received_usd6=received[day],
+            has_statement=day in stated,
+            contracted_gpu_seconds=sum(
+                hour.figures.contracted_gpu_seconds for hour in metered[day]
+            ),
+            arrived_usd6=arrived[day],
+        )
+        for day in known
+    ]
+
+
+def _overlap(days: range, others: range) -> range:
+    return range(max(days.start, others.start), min(days.stop, others.stop))
+
+
+def _arrival_days(payment: Payment) -> range:
+    """Return the days over which a payment is spread by its arrival. Gateways and leases pay as
+    they earn. A prepayment of several months is spread over as many."""
+    stop = payment.epoch // 24 + 1
+    if not payment.is_direct and payment.source is not Source.OUTSIDE:
+        return range(stop - 1, stop)
+    stated_stop = payment.period.stop // 24 if payment.period else stop
+    return range(stop - MONTH_DAYS, max(stop, stated_stop - MONTH_DAYS))
 
 
 def _days_of(payment: Payment, first: Epoch) -> range:
@@ -152,34 +209,60 @@ def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None
     comparison can reveal a fall, but it misses income that was always too low. So without a
     yardstick, the result is never `matches`.
     """
-    earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
-    yardstick = yardstick or _own_yardstick(earlier)
+    recent = days[-LATE_DAYS - MONTH_DAYS - 1 :]
+    yardstick = yardstick or _own_yardstick(days[: -len(recent)])
     if yardstick is None:
         return IncomeCheck(Result.UNCHECKED, None, age_days)
-    values = [yardstick.value_down_usd6(day) for day in days]
+    stated = _by_stated_days(recent, age_days, yardstick)
+    if stated.result is Result.LOW or yardstick.basis is Basis.HISTORY:
+        return stated
+    arrived = _by_arrival(days, age_days, yardstick)
+    is_idle = not any(day.busy_gpu_seconds for day in recent)
+    return arrived if stated.days or (is_idle and arrived.result is Result.MATCHES) else stated
 
-    def until(end: int, result: Result) -> IncomeCheck:
-        return IncomeCheck(
-            result,
-            yardstick.basis,
-            age_days,
-            range(days[0].number, days[0].number + end),
-            sum(day.busy_gpu_seconds for day in days[:end]),
-            sum(day.hidden_gpu_seconds for day in days[:end]),
-            sum(values[:end]),
-            sum(day.received_usd6 for day in days[:end]),
-        )
 
+def _by_stated_days(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:
+    """Test for `low`. Otherwise return the best period, or none if no income is due yet."""
+    values = [0, *accumulate(map(yardstick.value_down_usd6, days))]
+    received = [0, *accumulate(day.received_usd6 for day in days)]
     due = len(days) - 1 - LATE_DAYS
-    ends = [end for end in range(len(days), max(due, MIN_DAYS) - 1, -1) if any(values[:end])]
-    checks = (until(end, Result.MATCHES) for end in ends)
-    best = max(checks, key=lambda check: min(check.received_bps, BPS), default=None)
-    if best and best.received_bps >= MIN_BPS:
-        return replace(best, result=Result.UNCHECKED) if yardstick.basis is Basis.HISTORY else best
-    if due not in ends:
+    reached_bps = {
+        end: min(received[end] * BPS // values[end], BPS)
+        for end in range(len(days), max(due, MIN_DAYS) - 1, -1)
+        if values[end]
+    }
+    best = max(reached_bps, key=reached_bps.__getitem__, default=None)
+    if best and reached_bps[best] >= MIN_BPS:
+        return _sums(days[:best], age_days, yardstick)
+    if due not in reached_bps:
         return IncomeCheck(Result.UNCHECKED, yardstick.basis, age_days)
-    stated = [end for end in ends if days[end - 1].has_statement]
-    return until(max(stated, default=due), Result.LOW)
+    end = max((end for end in reached_bps if days[end - 1].has_statement), default=due)
+    return replace(_sums(days[:end], age_days, yardstick), result=Result.LOW)
+
+
+def _by_arrival(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:
+    """Test for `matches`. In a cluster's first two months, the period is its first month."""
+    period = days[: max(len(days) - MONTH_DAYS, MONTH_DAYS)]
+    arrived_usd6 = sum(day.arrived_usd6 for day in period)
+    check = replace(_sums(period, age_days, yardstick), received_usd6=arrived_usd6)
+    target_usd6 = check.forecast_usd6 or check.expected_usd6
+    needed = max(MATCH_BPS * target_usd6, MIN_BPS * check.expected_usd6)
+    is_enough = len(period) >= MIN_DAYS and 0 < needed <= BPS * arrived_usd6
+    return replace(check, result=Result.MATCHES) if is_enough else check
+
+
+def _sums(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:
+    return IncomeCheck(
+        result=Result.UNCHECKED,
+        yardstick=yardstick.basis,
+        age_days=age_days,
+        days=range(days[0].number, days[-1].number + 1),
+        busy_gpu_seconds=sum(day.busy_gpu_seconds for day in days),
+        hidden_gpu_seconds=sum(day.hidden_gpu_seconds for day in days),
+        expected_usd6=sum(map(yardstick.value_down_usd6, days)),
+        received_usd6=sum(day.received_usd6 for day in days),
+        forecast_usd6=sum(map(yardstick.forecast_down_usd6, days)),
+    )
 
 
 def _own_yardstick(days: Sequence[Day]) -> Yardstick | None:

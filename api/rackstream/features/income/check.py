@@ -30,14 +30,17 @@ class IncomeCheckAnswer(Model):
     to compare, `startsAt` and `endsAt` are null, and the totals are 0."""
 
     result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")
-    is_warning: bool = Field(description="`low`, or `unchecked` after 45 days.")
+    is_warning: bool = Field(
+        description="`low`, or `unchecked` after 45 days (120 if the income is only in doubt)."
+    )
     text: str
     yardstick: Basis | None = Field(description="The source of the expected rent.")
     starts_at: int | None
     ends_at: int | None
     busy_gpu_seconds: int
     hidden_gpu_seconds: int = Field(description="The part that only the energy shows as busy.")
-    expected_usd6: BigInteger
+    expected_usd6: BigInteger = Field(description="The value of the busy hours.")
+    forecast_usd6: BigInteger = Field(description="The forecast's income; 0 without a forecast.")
     received_usd6: BigInteger = Field(description="Without related parties, fees and royalties.")
     missing_usd6: BigInteger
 
@@ -56,7 +59,7 @@ def title_of(check: IncomeCheck) -> str:
 
 
 def describe_check(check: IncomeCheck) -> str:
-    """Describe the check's result, figures and benchmark, without guessing at causes."""
+    """Describe the check's result, figures and benchmark, and what it cannot know."""
     if check.yardstick is None:
         return _NO_YARDSTICK
     if not check.days:
@@ -73,9 +76,20 @@ def describe_check(check: IncomeCheck) -> str:
     )
     if hidden := check.hidden_gpu_seconds // EPOCH_SECONDS:
         text += f" {hidden:,} of these hours were reported as idle, but used the energy of work."
+        text += " A wrong `idlePower` looks the same."
+    if check.forecast_usd6:
+        text += f" The forecast meant to sell hours for {dollars(check.forecast_usd6, decimals=0)}."
     if check.result is Result.LOW:
         return (
             f"About {dollars(check.missing_usd6, decimals=0)} of income seems to be missing. {text}"
-            " Low prices can cause this, and so can income that was not passed on."
+            " The operator may have kept it. Innocent causes are low prices, unsold work, late"
+            " payments, and rent that was prepaid without stating its period."
         )
-    return text if check.result is Result.MATCHES else f"{_NO_YARDSTICK} {text}"
+    if check.result is Result.MATCHES:
+        return f"{text} Income above that could be withheld unseen, as rented GPUs are often idle."
+    if check.yardstick is Basis.HISTORY:
+        return f"{_NO_YARDSTICK} {text}"
+    return (
+        f"The income is not confirmed. {text} Few sales, late or rare payments, and income that"
+        " was not passed on look alike."
+    )

@@ -36,8 +36,13 @@ class IncomeChecker:
         sheet = await unless_broken(self._offerings.term_sheet(block, offering), cluster.id)
         if not (sheet and sheet.forecast and sheet.forecast.price_usd6):
             return None
-        since = cluster.registered.first_epoch // 24
-        return Yardstick(Basis.FORECAST, sheet.forecast.price_usd6, since, min(RENT_CHANGES_BPS))
+        return Yardstick(
+            basis=Basis.FORECAST,
+            rent_usd6=sheet.forecast.price_usd6,
+            since=cluster.registered.first_epoch // 24,
+            change_bps=min(RENT_CHANGES_BPS),
+            sold_bps=sheet.forecast.utilisation_bps,
+        )
 
     async def _index(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
         """Use the lease price index as the benchmark. Leases of this cluster, or of its issuer,

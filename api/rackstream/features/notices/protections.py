@@ -87,7 +87,7 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
 def assess_income(check: IncomeCheck | None) -> Protection:
     """Assess a live cluster's income. `check` is None while payments are being read."""
     if check and check.result is Result.MATCHES:
-        text = "It is near what the GPUs’ work is worth."
+        text = "It is near what was expected. Income above that could be withheld unseen."
         return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
     if check and check.result is Result.LOW:
         text = "It is far below what the GPUs’ work is worth."
