@@ -11,7 +11,7 @@ from rackstream.chain import deployments, event_cache, log_reader
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
-from rackstream.errors import ChainUnavailable
+from rackstream.errors import ChainUnavailable, NodeRefused
 from tests.support.own_node import Node
 
 CHAIN_ID, WINDOW = 84_532, 100
@@ -190,14 +190,32 @@ async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
     assert (await read(REGISTRY))[1] <= 5
 
 
-async def test_read__damaged_file__warns_and_asks_the_node(read, deployment):
+@pytest.mark.parametrize("size", [50, 9_000])
+async def test_read__damaged_file__warns_once_and_is_rebuilt(read, deployment, size):
     path = event_cache.path_of(deployment)
-    path.parent.mkdir()
-    path.write_text("not a database" * 100)
+    await read(ORACLE)
+    path.write_bytes(path.read_bytes()[:size])
 
     events, _ = await read(ORACLE)
 
     assert events
+    assert (await read(ORACLE))[1] <= 6
     assert [text.partition(",")[0] for text in read.said] == [
         "warning: all past events are read again"
     ]
+
+
+@pytest.mark.parametrize("reason", ["too many addresses in the filter", "invalid request"])
+async def test_read__the_node_limits_addresses__asks_for_fewer(read, monkeypatch, reason):
+    expected, _ = await read(ORACLE, COIN)
+    request = log_reader.LogReader._request
+
+    async def limited(reader, wanted, first, last):
+        if len(wanted.addresses) > 1:
+            raise NodeRefused(LOGS_METHOD, -32602, reason)
+        return await request(reader, wanted, first, last)
+
+    monkeypatch.setattr(log_reader.LogReader, "_request", limited)
+
+    assert (await read(ORACLE, COIN))[0] == expected
+    assert (await read(REGISTRY))[1] < 40

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import itertools
 import json
+import math
 from collections.abc import Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
+from unittest.mock import patch
 
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.log_reader import LogReader
 from tests.support.relay import Forward, Message, Relay, honest
 
 # The position of the block among the parameters of a request.
@@ -39,6 +43,23 @@ async def forgetting(request: Message, forward: Forward) -> Message:
     if b"eth_getTransactionReceipt" in request.body:
         return response.with_body(b'{"jsonrpc":"2.0","id":1,"result":null}')
     return response
+
+
+@contextmanager
+def omitting(event, times=math.inf):
+    """Nodes leave the event "CONTRACT.NAME" out of the first answers that should have it."""
+    contract, name = event.split(".")
+    topic = contract_abi(contract).events[name].topic
+    request = LogReader._request
+    answers = itertools.count()
+
+    async def incomplete(*arguments):
+        logs = await request(*arguments)
+        others = [log for log in logs if log.topics[0] != topic]
+        return others if others != logs and next(answers) < times else logs
+
+    with patch.object(LogReader, "_request", incomplete):
+        yield
 
 
 class Lagging:

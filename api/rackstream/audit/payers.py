@@ -53,6 +53,15 @@ class PayersReader(EventReader):
 
         Raises Unavailable or ChainError.
         """
+        if (known := self._client.recall("payers", allocated.log)) is not None:
+            return dict(known)
+        paid = await self._find(allocated, newest)
+        # If a part has no payer, the node may have left something out.
+        if sum(paid.values()) == allocated.fields["amountUsd6"]:
+            self._client.remember("payers", allocated.log, paid)
+        return paid
+
+    async def _find(self, allocated: DecodedEvent, newest: int) -> Mapping[Address, int]:
         tx_receipt = await self._client.receipt_of(allocated.log)
         events = self._payments.decode_logs(tx_receipt.logs)
         before = [event for event in events if event.position < allocated.position]

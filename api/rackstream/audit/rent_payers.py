@@ -38,7 +38,7 @@ class RentPayersReader(EventReader):
         lessees = await self._lessees(earnings) if earnings else {}
         return [
             Payment(
-                epoch_at(event.log.time or await self._block_time(event.log.block_number)),
+                epoch_at(await self._time_of(event)),
                 lessees.get(event.fields["leaseId"]),
                 _earned_usd6(event),
             )

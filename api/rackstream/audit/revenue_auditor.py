@@ -12,7 +12,7 @@ time that was busy but not billed, and for income from related parties.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import replace
 from itertools import chain, count
 from typing import Final
@@ -60,6 +60,14 @@ def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
         elif account in lasting:
             ended.append(replace(lasting.pop(account), last=Epoch(event.fields["toEpoch"])))
     return [*ended, *lasting.values()]
+
+
+def measured_in(final: Iterable[DecodedEvent]) -> dict[Epoch, ClusterFigures]:
+    """Decode the hourly figures of FiguresFinal events."""
+    return {
+        Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
+        for event in final
+    }
 
 
 class RevenueAuditor(EventReader):
@@ -113,11 +121,14 @@ class RevenueAuditor(EventReader):
         newest = epoch_at(to.time)
         oldest = Epoch(max(newest - count + 1, 0))
         since = await self.first_block(oldest, to)
+        blocks = since, to.number
+        final = await self._list_cluster_events(self._oracle, ("FiguresFinal",), *blocks)
+        income = await self._list_cluster_events(self._waterfall, ("IncomeReceived",), *blocks)
         return hours_of(
             [Epoch(epoch) for epoch in range(newest, oldest - 1, -1)],
             min(Epoch(first) if first else newest, newest),
-            await self.measured(since, to.number),
-            await self.paid(since, to.number, most_payments),
+            measured_in(final),
+            await self.paid(income, *blocks, most=most_payments),
             await self.relations(to.number, most_relations),
         )
 
@@ -140,30 +151,21 @@ class RevenueAuditor(EventReader):
                 raise Oversized("events on related parties", len(events), most)
         return relations_of(events)
 
-    async def measured(self, since: int, to: int) -> Mapping[Epoch, ClusterFigures]:
-        """Read the hourly figures that became final in blocks `since` to `to`."""
-        return {
-            Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
-            for event in await self._list_cluster_events(self._oracle, ("FiguresFinal",), since, to)
-        }
+    async def last_hour_before(self, block: int) -> DecodedEvent | None:
+        """Find the cluster's last FiguresFinal event before `block`."""
+        start = self._blocks[self._oracle.ABI]
+        events = self._events_newest_first(
+            self._oracle, ("FiguresFinal",), start, block - 1, word(self._cluster_id)
+        )
+        return await anext(events, None)
 
-    async def lines_before(self, block: int) -> list[Payment]:
-        """List the payments before `block` that were imported from a statement of outside
-        income."""
-        events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
-        return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
-
-    async def paid(self, since: int, to: int, most: int | None = None) -> list[Payment]:
-        """List the cluster's income in blocks `since` to `to`: inference, rent, then other
-        income."""
+    async def paid(
+        self, income: Sequence[DecodedEvent], since: int, to: int, *, most: int | None = None
+    ) -> list[Payment]:
+        """List the cluster's inference income and rent in blocks `since` to `to`. Then add the
+        other payments among the IncomeReceived events in `income`."""
         allocated = await self._list_cluster_events(self._payments, ("IncomeAllocated",), since, to)
-        received = [
-            event
-            for event in await self._list_cluster_events(
-                self._waterfall, ("IncomeReceived",), since, to
-            )
-            if event.fields["payer"] not in self._forwarders
-        ]
+        received = [event for event in income if event.fields["payer"] not in self._forwarders]
         if received and (payer := await self._sale_payer(to)):
             received = [event for event in received if event.fields["payer"] != payer]
         earnings = await self._rent.earnings(since, to) if self._rent else []
@@ -217,7 +219,7 @@ class RevenueAuditor(EventReader):
         return replace(payment, source=_SOURCES.get(fields["kind"], Source.LEASES))
 
     async def _epoch(self, event: DecodedEvent) -> Epoch:
-        return epoch_at(event.log.time or await self._block_time(event.log.block_number))
+        return epoch_at(await self._time_of(event))
 
     async def _list_cluster_events(
         self, contract: Contract, names: Sequence[str], since: int, to: int

@@ -19,10 +19,11 @@ from rackstream.chain import providers
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.chain.event_cache import EventCache
+from rackstream.chain.event_cache import EventCache, path_of
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
 from rackstream.chain.node import LOGS_METHOD, Node, Result, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
+from rackstream.chain.record.journal import Journal
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, Receipt
 from rackstream.domain.signing.codec import parse_address, to_hex
@@ -32,6 +33,7 @@ from rackstream.errors import (
     ChainUnavailable,
     ContractReverted,
     NodeRefused,
+    RackstreamError,
     Unavailable,
 )
 from rackstream.types import Address
@@ -81,6 +83,7 @@ class ChainClient(Providers):
         self._receipt_block = -1
         self._pinned_until = 0.0
         self._cache: EventCache | None = None
+        self.journal = Journal(None, _log)
 
     @classmethod
     def for_deployment(
@@ -95,6 +98,7 @@ class ChainClient(Providers):
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
         if client.is_public and deployment.origin is not None:
             client._cache = EventCache(client, deployment, say or _log)
+            client.journal = Journal(path_of(deployment).with_suffix(".signed"), say or _log)
         return client
 
     async def close(self) -> None:
@@ -235,6 +239,9 @@ class ChainClient(Providers):
         read = self.read_logs if cache is None else cache.read
         while from_block <= to_block:
             found, blocks = await read(wanted, from_block, to_block, is_newest_first)
+            first = to_block - blocks + 1 if is_newest_first else from_block
+            if omitted := self.journal.omitted_from(found, wanted, range(first, first + blocks)):
+                found = sorted([*found, *omitted], key=_position)
             if is_newest_first:
                 to_block -= blocks
                 found.reverse()
@@ -242,6 +249,37 @@ class ChainClient(Providers):
                 from_block += blocks
             for log in found:
                 yield log
+
+    async def logs_again(self, wanted: LogFilter, blocks: range) -> list[Log]:
+        """Ask every usable node for events that an earlier answer may have lacked, and repair the
+        cache with them. A node that fails adds nothing."""
+        found: dict[tuple[int, int], Log] = {}
+        for node in self._usable():
+            read = partial(self.log_readers[node].read, wanted, is_newest_first=False)
+            first = blocks.start
+            with suppress(RackstreamError):
+                while first < blocks.stop:
+                    logs, count = await self.patiently(partial(read, first, blocks[-1]))
+                    found |= {_position(log): log for log in logs}
+                    first += count
+        logs = sorted(found.values(), key=_position)
+        if self._cache is not None:
+            self._cache.repair(logs)
+        return logs
+
+    def doubt_cache(self) -> None:
+        """Have all cached blocks read again, because an unknown one may lack events."""
+        if self._cache is not None:
+            self._cache.doubt(0, self.newest)
+
+    def recall(self, kind: str, log: Log) -> Any:
+        """Return what `remember` has stored about an event, or None."""
+        return self._cache and self._cache.recall(kind, log)
+
+    def remember(self, kind: str, log: Log, fact: object) -> None:
+        """Cache a fact about an event. It must be JSON, and follow from the event's block."""
+        if self._cache is not None:
+            self._cache.remember(kind, log, fact)
 
     async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
@@ -451,6 +489,10 @@ def _calldata(answer: Any, to: Address) -> bytes | None:
     if answer is None or (answer.get("to") or "").lower() != to.lower():
         return None
     return hex_bytes(answer["input"])
+
+
+def _position(log: Log) -> tuple[int, int]:
+    return log.block_number, log.index
 
 
 def _unchanged(answer: Any) -> Any:

@@ -4,25 +4,26 @@ Scanning is slow, because some providers allow only 500 blocks per request. To a
 each request fetches the events of all known contracts, and not only those that the caller wants.
 
 All commands and services of a user share one SQLite file. It holds only public data, and can be
-deleted at any time. If it cannot be used, events come from the node.
+deleted at any time. A damaged file is rebuilt. If none can be used, events come from the node.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 import sqlite3
 import time
-from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from platformdirs import user_cache_path
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
+from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
 from rackstream.chain.views import Log
 from rackstream.errors import ChainError, NodeRefused, Unavailable
 from rackstream.types import Address
@@ -54,7 +55,13 @@ CREATE TABLE IF NOT EXISTS logs (
 CREATE TABLE IF NOT EXISTS spans (address, first, last, PRIMARY KEY (address, first));
 -- The newest block that the cache may have. Its hash commits to all earlier blocks.
 CREATE TABLE IF NOT EXISTS tip (block, hash);
+-- What took further requests to find out about an event, as JSON.
+CREATE TABLE IF NOT EXISTS facts (
+    block_hash, position, kind, fact, PRIMARY KEY (block_hash, position, kind)
+) WITHOUT ROWID;
 """
+
+_INSERT_LOG: Final = "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 
 
 def path_of(deployment: Deployment) -> Path:
@@ -87,6 +94,7 @@ class EventCache:
         self._known = {address: None for address in recorded if address != self._stablecoin}
         self._checked_until = self._kept_until = -1
         self._is_usable = True
+        self._is_rebuilt = False
         self._requests, self._say_at = 0, 0.0
         self._turn = asyncio.Lock()
 
@@ -95,8 +103,12 @@ class EventCache:
         self._path.parent.mkdir(parents=True, exist_ok=True)
         # A notebook runs each of the library's calls in another thread.
         database = sqlite3.connect(self._path, timeout=10, check_same_thread=False)
-        database.executescript(_SCHEMA)
-        addresses = database.execute("SELECT DISTINCT address FROM spans")
+        try:
+            database.executescript(_SCHEMA)
+            addresses = database.execute("SELECT DISTINCT address FROM spans").fetchall()
+        except sqlite3.Error:
+            database.close()
+            raise
         self._known |= dict.fromkeys(address for (address,) in addresses)
         return database
 
@@ -118,11 +130,9 @@ class EventCache:
             if is_newest_first and last > newest:
                 first = newest + 1
             else:
-                try:
+                with self._guarded():
                     if await self._check(newest):
                         return await self._read(wanted, first, min(last, newest), is_newest_first)
-                except (sqlite3.Error, OSError) as error:
-                    self._give_up(error)
         return await client.read_logs(wanted, first, last, is_newest_first)
 
     async def keep_up(self) -> None:
@@ -131,7 +141,7 @@ class EventCache:
         newest = await self._newest()
         if newest <= self._kept_until or not (self._is_usable and self._path.exists()):
             return
-        try:
+        with self._guarded():
             query = "SELECT max(last) FROM spans WHERE address = ?"
             (last,) = self._database.execute(query, [self._origin]).fetchone()
             self._kept_until, self._requests = newest, 0
@@ -144,8 +154,46 @@ class EventCache:
                         self._kept_until = await self._fetch(
                             [self._origin], last + 1, newest, False
                         )
-        except (sqlite3.Error, OSError) as error:
-            self._give_up(error)
+
+    def repair(self, logs: Sequence[Log]) -> None:
+        """Add events that cached blocks lack. The answer that omitted them may have omitted others,
+        so the blocks around them are read again."""
+        if not self._is_usable:
+            return
+        with self._guarded():
+            cached = [log for log in logs if log.address in self._spans_at(log.block_number)]
+            with self._database as database:
+                added = [log for log in cached if database.execute(_INSERT_LOG, _row(log)).rowcount]
+            if added:
+                first = added[0].block_number
+                self._say(f"warning: a node left out events of block {first}. They are restored.")
+                self.doubt(first - WINDOW_BLOCKS, added[-1].block_number + WINDOW_BLOCKS)
+
+    def doubt(self, first: int, last: int) -> None:
+        """Mark blocks as unread. Their events stay, so that two incomplete answers add up."""
+        blocks = {"first": first, "last": last}
+        with self._guarded(), self._database as database:
+            for statement in (
+                "REPLACE INTO spans SELECT address, :last + 1, last FROM spans"
+                " WHERE first <= :last AND last > :last",
+                "DELETE FROM spans WHERE first BETWEEN :first AND :last",
+                "UPDATE spans SET last = :first - 1 WHERE first < :first AND last >= :first",
+            ):
+                database.execute(statement, blocks)
+
+    def recall(self, kind: str, log: Log) -> Any:
+        query = "SELECT fact FROM facts WHERE block_hash = ? AND position = ? AND kind = ?"
+        if self._is_usable:
+            with self._guarded():
+                row = self._database.execute(query, [log.block_hash, log.index, kind]).fetchone()
+                return row and json.loads(row[0])
+        return None
+
+    def remember(self, kind: str, log: Log, fact: object) -> None:
+        if self._is_usable:
+            row = log.block_hash, log.index, kind, json.dumps(fact)
+            with self._guarded(), self._database as database:
+                database.execute("REPLACE INTO facts VALUES (?, ?, ?, ?)", row)
 
     async def _newest(self) -> int:
         """Return the newest block that may be cached. Later blocks could still be reorganised."""
@@ -154,12 +202,29 @@ class EventCache:
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
         return settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS - 1
 
-    def _give_up(self, error: Exception) -> None:
-        # SQLite does not wait for a process that is creating the file. The next reading retries.
-        if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY:
-            return
-        self._is_usable = False
-        self._say(f"warning: all past events are read again, because {self._path} failed: {error}")
+    @contextmanager
+    def _guarded(self) -> Iterator[None]:
+        """End the block if the file fails. Delete a damaged file once; otherwise stop using it."""
+        try:
+            yield
+        except (sqlite3.Error, OSError) as error:
+            code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+            # SQLite does not wait for a process that is creating the file. The next read retries.
+            if code == sqlite3.SQLITE_BUSY:
+                return
+            self._say(f"warning: all past events are read again, as {self._path} failed: {error}")
+            if code in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB) and not self._is_rebuilt:
+                self._delete()
+            else:
+                self._is_usable = False
+
+    def _delete(self) -> None:
+        self.close()
+        self._is_rebuilt = True
+        self._checked_until = self._kept_until = -1
+        for suffix in ("-wal", "-shm", ""):
+            with suppress(OSError):
+                Path(f"{self._path}{suffix}").unlink()
 
     async def _check(self, newest: int) -> bool:
         """Verify the cache against the chain, and clear it after a reorganisation. Returns False if
@@ -261,9 +326,7 @@ class EventCache:
         logs, count = await self._client.read_logs(wanted, first, last, is_newest_first)
         first, last = (last - count + 1, last) if is_newest_first else (first, first + count - 1)
         with self._database as database:
-            database.executemany(
-                "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, logs)
-            )
+            database.executemany(_INSERT_LOG, map(_row, logs))
             for address in addresses:
                 touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
                 values = address, last + 1, first - 1

@@ -53,7 +53,7 @@ class EventReader:
         indexed: Sequence[bytes | None],
         is_newest_first: bool,
     ) -> AsyncIterator[DecodedEvent]:
-        first = [contract.abi.events[name].topic for name in names]
+        first = contract.topics_of(names)
         self._client.follow(contract.address, first)
         logs = self._client.past_logs(
             addresses=[contract.address],
@@ -70,6 +70,15 @@ class EventReader:
                 await asyncio.sleep(0)
             for event in contract.decode_logs([log]):
                 yield event
+
+    async def _time_of(self, event: DecodedEvent) -> int:
+        """Return the Unix time of an event's block. Not all nodes send it with the event."""
+        log = event.log
+        if known := log.time or self._client.recall("time", log):
+            return int(known)
+        time = await self._block_time(log.block_number)
+        self._client.remember("time", log, time)
+        return time
 
     async def _block_time(self, block: int) -> int:
         if block not in self._times:

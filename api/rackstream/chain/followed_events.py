@@ -9,7 +9,9 @@ from typing import Final, Generic, TypeVar
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import Contract, DecodedEvent
+from rackstream.chain.contracts.totals import Total
 from rackstream.chain.views import Block, Log
+from rackstream.errors import ChainError
 
 _Book = TypeVar("_Book")
 _Group = TypeVar("_Group")
@@ -46,6 +48,15 @@ class FollowedEvents:
         self._events: list[DecodedEvent] = []
         self._times: dict[int, int] = {}
         self._turn = asyncio.Lock()
+        self._total: Total | None = None
+        self._checked: tuple[int, int] | None = None
+
+    @classmethod
+    def of(cls, total: Total) -> FollowedEvents:
+        """Follow the events of a total, and check them against it at every block."""
+        followed = cls(total.contract, total.names, total.start, total.first_indexed)
+        followed._total = total
+        return followed
 
     async def until(self, block: int) -> list[DecodedEvent]:
         """Return the events up to and including `block`, oldest first. Raises Unavailable or
@@ -57,7 +68,7 @@ class FollowedEvents:
         """Return the events up to `block` without copying the cache.
 
         The result is (cached, count, newer), and the events are `cached[:count] + newer`. The list
-        `cached` is only ever appended to. After a reorganisation, it is a different list.
+        `cached` is only ever appended to. After a reorganisation or a repair, it is another list.
         """
         client = self._contract.client
         async with self._turn:
@@ -69,9 +80,37 @@ class FollowedEvents:
                 await self._keep((block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
             elif block - self._next >= young_blocks:
                 await self._keep(min(block, (await client.block()).number - young_blocks))
-            count = bisect_right(self._events, block, key=lambda event: event.log.block_number)
             young = await self._read(self._next, block) if self._next <= block else []
-            return self._events, count, young
+            if self._total is not None:
+                young = await self._complete(self._total, young, block)
+            return self._events, self._count_until(block), young
+
+    async def read_again(self) -> None:
+        """Ask every node for the cached blocks again, and add the events that were missing."""
+        async with self._turn:
+            blocks = range(self._start, self._next)
+            self._add(await self._contract.events_again(self._names, blocks, self._first_indexed))
+
+    async def _complete(
+        self, total: Total, young: list[DecodedEvent], block: int
+    ) -> list[DecodedEvent]:
+        """Check all events against their total. Repair the cached ones, and return the others."""
+        count = self._count_until(block)
+        if block < self._start or self._checked == (block, count + len(young)):
+            return young
+        events = await total.completed(self._events[:count] + young, block)
+        self._checked = block, len(events)
+        if len(events) == count + len(young):
+            return young
+        self._add([event for event in events if event.log.block_number < self._next])
+        return [event for event in events if event.log.block_number >= self._next]
+
+    def _add(self, settled: Sequence[DecodedEvent]) -> None:
+        known = {event.position: event for event in (*self._events, *settled)}
+        self._events = [known[position] for position in sorted(known)]
+
+    def _count_until(self, block: int) -> int:
+        return bisect_right(self._events, block, key=lambda event: event.log.block_number)
 
     async def _is_replaced(self, known_block: int) -> bool:
         """Whether a reorganisation has removed the last cached block."""
@@ -92,8 +131,7 @@ class FollowedEvents:
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         contract = self._contract
-        topics = [contract.abi.events[name].topic for name in self._names]
-        contract.client.follow(contract.address, topics)
+        contract.client.follow(contract.address, contract.topics_of(self._names))
         return await contract.events(
             self._names, from_block=first, to_block=last, first_indexed=self._first_indexed
         )
@@ -115,7 +153,7 @@ class FollowedBook(Generic[_Book]):
     """Maintains a state (a "book") built from events, applying each settled event only once.
 
     The callback `after` returns a new book with the given events applied. It must not change the
-    old book.
+    old book. It raises KeyError if an event refers to an earlier one that is missing.
     """
 
     def __init__(
@@ -128,11 +166,23 @@ class FollowedBook(Generic[_Book]):
         self._empty = empty
         self._after = after
         self._settled: tuple[list[DecodedEvent], int, _Book] = [], 0, empty
-        self._newest: tuple[Log, _Book] | None = None
+        self._newest: tuple[tuple[Log, int], _Book] | None = None
         self._turn = asyncio.Lock()
 
     async def at(self, block: int) -> _Book:
         """Return the state as of the end of `block`. Raises Unavailable or ChainError."""
+        try:
+            return await self._at(block)
+        except KeyError:
+            await self._events.read_again()
+        try:
+            return await self._at(block)
+        except KeyError as error:
+            raise ChainError(
+                "the node leaves out events that others refer to; try another"
+            ) from error
+
+    async def _at(self, block: int) -> _Book:
         async with self._turn:
             settled, count, young = await self._events.split_until(block)
             source, applied, book = self._settled
@@ -143,9 +193,11 @@ class FollowedBook(Generic[_Book]):
             self._settled = settled, count, book
             if not young:
                 return book
-            # A log has its block's hash, which commits to all earlier blocks.
-            if self._newest is None or self._newest[0] != young[-1].log:
-                self._newest = young[-1].log, await self._after(book, young)
+            # A log has its block's hash, which commits to all earlier blocks. The count changes if
+            # an omitted event turns up.
+            version = young[-1].log, count + len(young)
+            if self._newest is None or self._newest[0] != version:
+                self._newest = version, await self._after(book, young)
             return self._newest[1]
 
 

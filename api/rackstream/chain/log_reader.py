@@ -3,6 +3,7 @@
 Providers limit the blocks (5 to 50,000), the results or the duration of a request. Their error
 messages differ, so the reader treats every refusal but a rate limit the same way. It retries once,
 then halves the range until the node accepts it. `LogWindow` remembers the range that worked.
+If the node limits the addresses in a request, the reader halves those instead.
 
 Some nodes delete old events and then report that there were none. Before reading old blocks, the
 reader therefore asks for an event that must exist: a deployed contract's creation event. The check
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -44,6 +46,9 @@ _REPEAT_SECONDS: Final = 0.2
 
 _MIN_SLOW_BLOCKS: Final = 100
 """Timeouts never shrink a request below this many blocks, because the node may just be down."""
+
+_TOO_MANY: Final = re.compile(r"(too many|max\w*) addresses", re.IGNORECASE)
+"""With another message, a limit on addresses is found once even a single block is refused."""
 
 _FIRST_PATIENCE: Final = 8
 _MAX_PATIENCE: Final = 1_024
@@ -123,6 +128,7 @@ class LogReader:
     def __init__(self, node: Node, origin: ContractRecord | None) -> None:
         self.node = node
         self.window = LogWindow()
+        self._max_addresses = MAX_ADDRESSES
         self._origin = origin
         self._has_history_until = math.inf if origin is None else 0.0
         self._failure: EventsUnavailable | None = None
@@ -137,16 +143,23 @@ class LogReader:
         except NodeRefused."""
         if self._is_old(first):
             await self.require_history()
-        blocks = min(self.window.blocks, last - first + 1)
+        blocks = max_blocks = min(self.window.blocks, last - first + 1)
+        max_addresses = self._max_addresses
         is_repeated = was_refused = False
         while True:
             start = last - blocks + 1 if is_newest_first else first
             try:
-                found = await self._request(wanted, start, start + blocks - 1)
+                found = await self._in_parts(wanted, range(start, start + blocks), max_addresses)
             except NodeRefused as refusal:
                 if not is_repeated:
                     is_repeated = True
                     await asyncio.sleep(_REPEAT_SECONDS)
+                    continue
+                addresses = min(len(wanted.addresses), max_addresses)
+                if addresses > 1 and (blocks == 1 or _TOO_MANY.search(refusal.reason)):
+                    max_addresses = (addresses + 1) // 2
+                    blocks = max_blocks
+                    was_refused = False
                     continue
                 if blocks == 1:
                     raise EventsUnavailable(self.node.host, start, refusal.reason) from refusal
@@ -159,7 +172,15 @@ class LogReader:
                 raise
             else:
                 self.window.accepted(blocks, after_refusals=was_refused)
+                self._max_addresses = min(self._max_addresses, max_addresses)
                 return found, blocks
+
+    async def _in_parts(self, wanted: LogFilter, blocks: range, max_addresses: int) -> list[Log]:
+        found: list[Log] = []
+        for at in range(0, len(wanted.addresses) or 1, max_addresses):
+            part = LogFilter(wanted.addresses[at : at + max_addresses], wanted.topics)
+            found += await self._request(part, blocks[0], blocks[-1])
+        return sorted(found, key=lambda log: (log.block_number, log.index))
 
     async def require_history(self) -> None:
         """Raise EventsUnavailable if the node no longer has the events from the deployment of the

@@ -7,17 +7,20 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import takewhile
 from typing import Any, Final
 
+from rackstream.chain import providers
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent, InferencePayments
+from rackstream.chain.contracts.base import ZERO_ADDRESS
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import Plan, Planner, Step
 from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.record import recording
+from rackstream.chain.record.journal import Entry
 from rackstream.chain.simulation import simulate, with_role
 from rackstream.chain.transactions import (
     Refusal,
@@ -52,7 +55,7 @@ transaction blocks all later ones."""
 _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
 
-_MAX_PENDING: Final = 16
+MAX_PENDING: Final = 16
 """The most transactions pending at once. By default, geth and reth keep this many per account."""
 
 
@@ -60,6 +63,10 @@ class NotMined(Unavailable):
     """A transaction was sent and may still be mined."""
 
     code = "not-mined"
+
+
+class NonceUsed(Conflict):
+    """The account has sent a transaction that the plan did not know of."""
 
 
 class StepsFailed(ChainError):
@@ -88,15 +95,22 @@ class Signer:
             ContractReverted: It would fail, or has failed.
             InsufficientFunds: The account cannot pay for gas.
             NotMined: It is still pending.
-            Conflict: The step's nonce is used.
+            NonceUsed: The step's nonce is used.
         """
-        return await self.wait(client, step, await self.submit(client, step))
+        open_nonces = client.journal.open_nonces
+        if step.nonce is None:
+            step = replace(step, nonce=open_nonces.get(self.address))
+        tx_hash = await self.submit(client, step)
+        open_nonces.pop(self.address, None)
+        return await self.wait(client, step, tx_hash)
 
     async def submit(self, client: ChainClient, step: Step) -> bytes:
         """Sign and send a step, and return its hash without waiting for it to be mined."""
         refuse_well_known(self.address, client.chain_id)
         if step.nonce is not None and await client.nonce_of(self.address, "pending") > step.nonce:
-            raise Conflict(f"{self.address} has sent another transaction meanwhile: run this again")
+            raise NonceUsed(
+                f"{self.address} has sent another transaction meanwhile: run this again"
+            )
         return await self._estimate_and_submit(client, step)
 
     async def _estimate_and_submit(self, client: ChainClient, step: Step) -> bytes:
@@ -180,6 +194,7 @@ class KeySigner(Signer):
     async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
         key = signatures.Signer(self.key)
         signed = sign_transaction(key, await prepare(client, self.address, step, gas_limit))
+        client.journal.add(self.address, Entry(signed.nonce, signed.hash))
         try:
             await client.send_raw(signed.raw)
         except NodeRefused:
@@ -289,10 +304,65 @@ async def send_plan(
 async def wait_until_idle(
     client: ChainClient, account: Address, warn: Callable[[str], None]
 ) -> bool:
-    """Wait for the account's pending transactions; returns whether it had any. Raises NotMined.
+    """Wait for the account's pending transactions, and look up those in its journal. Returns
+    whether any were pending. Raises NotMined.
 
-    Without this wait, a new plan could repeat a payment that an interrupted command has sent.
+    Without this, a new plan could repeat a payment that an interrupted command has sent.
     """
+    had_pending = await _wait_for_pending(client, account, warn)
+    if entries := client.journal.entries(account):
+        await _look_up(client, account, entries)
+    return had_pending
+
+
+async def _look_up(client: ChainClient, account: Address, entries: Sequence[Entry]) -> None:
+    """Tell the journal the events of its mined transactions, and the nonce of an open one."""
+    journal = client.journal
+    nonce = await client.nonce_of(account)
+    journal.open_nonces.pop(account, None)
+    if entries[-1].nonce >= nonce:
+        journal.open_nonces[account] = nonce
+    unknown = [entry for entry in entries if entry.nonce < nonce]
+    receipts: dict[int, Receipt] = {}
+    for pause in (0, *providers.LAG_PAUSES):
+        await asyncio.sleep(pause)
+        for entry in unknown:
+            with suppress(NodeRefused):
+                if receipt := await client.receipt(entry.tx_hash):
+                    receipts[entry.nonce] = receipt
+        if not (unknown := [entry for entry in unknown if entry.nonce not in receipts]):
+            break
+    # Another wallet has used their nonces, or the node keeps no transactions that old.
+    for entry in unknown:
+        journal.remove(account, entry)
+    journal.logs[account] = [log for receipt in receipts.values() for log in receipt.logs]
+
+
+async def use_up_nonces(client: ChainClient, signer: Signer, nonces: range) -> None:
+    """Send empty transactions until these nonces are used. A transaction that was signed with one
+    of them is then mined, or can never be. Raises NotMined."""
+    deadline = time.monotonic() + MINING_SECONDS
+    send_at = 0.0
+    while (mined := await client.nonce_of(signer.address)) < nonces.stop:
+        if time.monotonic() > deadline:
+            raise NotMined(
+                f"the transactions of {signer.address} are stuck at nonce {mined}: try again later",
+                value=mined,
+                limit=nonces.stop,
+            )
+        if time.monotonic() < send_at:
+            await asyncio.sleep(_POLL_SECONDS)
+            continue
+        for nonce in range(mined, nonces.stop):
+            # The node refuses a nonce for which it has a transaction.
+            with suppress(NodeRefused, NonceUsed):
+                await signer.submit(client, Step(ZERO_ADDRESS, b"", "", nonce=nonce))
+        send_at = time.monotonic() + RESEND_SECONDS
+
+
+async def _wait_for_pending(
+    client: ChainClient, account: Address, warn: Callable[[str], None]
+) -> bool:
     pending = await client.nonce_of(account, "pending")
     if await client.nonce_of(account) >= pending:
         return False
@@ -343,7 +413,7 @@ async def _send_together(
         pending: list[tuple[Step, bytes]] = []
         failure: RackstreamError | None = None
         try:
-            while waiting and len(pending) < _MAX_PENDING:
+            while waiting and len(pending) < MAX_PENDING:
                 pending.append((waiting[0], await signer.submit(client, waiting[0])))
                 waiting.popleft()
         except RackstreamError as error:

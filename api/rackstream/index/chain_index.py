@@ -37,6 +37,9 @@ _log = structlog.get_logger(__name__)
 _PATIENCE_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 0.02
 
+_REBUILD_SECONDS: Final = 86_400
+"""The shortest time between two rebuilds. A faulty node would otherwise cause endless ones."""
+
 _STATE_BLOCKS: Final = 64
 """Spot checks pause if the index lags by more blocks than this. They read a contract's state at the
 index's block, and nodes keep the state of only the last 128 blocks."""
@@ -82,6 +85,7 @@ class ChainIndex:
             lambda: self._indexer.position_number, lambda: self._indexer.behind_blocks
         )
         self._is_open = False
+        self._rebuild_at = 0.0
         # Whether callers should wait for the newest block. False while old events are read.
         self._is_prompt = False
         self.queries = IndexQueries(self._database, lambda: self._is_open)
@@ -171,10 +175,20 @@ class ChainIndex:
                 raise
             else:
                 is_writer = True
+                await self._rebuild_if_different()
                 await self._indexer.run_once()
             self._wake.clear()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._wake.wait(), self._poll_seconds)
+
+    async def _rebuild_if_different(self) -> None:
+        """Empty an index that differs from a contract, since a node may have omitted events."""
+        now = asyncio.get_running_loop().time()
+        if self._comparison.different and now >= self._rebuild_at:
+            _log.warning("all events are read again")
+            self._client.doubt_cache()
+            await self._store.roll_back(-1)
+            self._rebuild_at = now + _REBUILD_SECONDS
 
     async def _compare(self) -> None:
         while True:

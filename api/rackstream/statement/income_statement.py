@@ -16,7 +16,7 @@ from datetime import date, datetime, timedelta
 from enum import StrEnum
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rackstream.errors import ChainError, Malformed, OutOfRange
+from rackstream.errors import Malformed, OutOfRange
 from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
@@ -24,20 +24,6 @@ from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
 LAST_YEAR = 9_998
-
-
-class MissingEvents(ChainError):
-    """A node's events do not add up to what the contracts report."""
-
-    code = "missing-events"
-
-    def __init__(self, subject: str, what: str, computed_usd6: int, reported_usd6: int) -> None:
-        super().__init__(
-            f"the events of {subject} add up to {computed_usd6} units of {what}, but the contract"
-            f" reports {reported_usd6}: the node may have deleted old events; try another",
-            value=computed_usd6,
-            limit=reported_usd6,
-        )
 
 
 class Source(StrEnum):

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_replay import DebtReplay
@@ -24,7 +25,7 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LoanReader
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.offerings.reader.offerings import OfferingReader
-from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
+from rackstream.statement.income_statement import PaymentKind, Payout, Share, Year
 from rackstream.types import Address, ClusterId, Digest
 
 _EVENTS: Final = ("Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
@@ -66,7 +67,7 @@ class LoanPayouts(EventReader):
         debt = DebtReplay(state.terms.rate_bps)
         replay, payouts = _LenderReplay(lender, debt), list[Payout]()
         async for event in self._events_oldest_first(facility, _EVENTS, self._start, self._to):
-            at = event.log.time or await self._block_time(event.log.block_number)
+            at = await self._time_of(event)
             debt.advance(at)
             for kind, amount in replay.apply(event).items():
                 if amount and year.contains(at):

@@ -17,7 +17,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.contracts import CapitalProceeds, ClusterShare, DecodedEvent
+from rackstream.chain.contracts import ClusterShare, DecodedEvent, totals
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -34,7 +35,6 @@ from rackstream.features.trades.contract import ShareMarket
 from rackstream.statement.income_statement import (
     EarnedDay,
     IncomeStatement,
-    MissingEvents,
     PaymentKind,
     Payout,
     Share,
@@ -68,7 +68,6 @@ class StatementReader(EventReader):
         super().__init__(platform.client)
         self._platform = platform
         self._registry = platform.registry
-        self._capital = platform.get(CapitalProceeds)
         self._market = platform.find(ShareMarket)
         self._start = platform.block_of("ClusterRegistry")
 
@@ -205,11 +204,15 @@ class StatementReader(EventReader):
         to: Block,
     ) -> None:
         """Check the replayed income against the share contract's figures. Raises MissingEvents."""
-        totals, family = dict.fromkeys(Source, 0), wallets.family
+        earned = dict.fromkeys(Source, 0)
+        family = wallets.family
+        cluster = f"cluster {history.share.cluster_id}"
+        claimed_usd6 = 0
         for wallet in family:
             account = await share.account_state(wallet, block=to.number)
             source = Source.SHARES if wallet in wallets.own else Source.COLLATERAL
-            totals[source] += (account.claimed_usd6 << INDEX_BITS) + account.earned
+            earned[source] += (account.claimed_usd6 << INDEX_BITS) + account.earned
+            claimed_usd6 += account.claimed_usd6
         interests = {
             (event.fields["owner"], event.fields["payee"])
             for event in events
@@ -217,14 +220,16 @@ class StatementReader(EventReader):
         }
         for owner, payee in interests:
             interest = await share.interest_state(owner, payee, block=to.number)
-            totals[Source.ASSIGNED] += (interest.claimed_usd6 << INDEX_BITS) + interest.earned
-        for source, reported in totals.items():
+            earned[Source.ASSIGNED] += (interest.claimed_usd6 << INDEX_BITS) + interest.earned
+        for source, reported in earned.items():
             computed = history.earned(source)
             if computed != reported:
-                cluster = f"cluster {history.share.cluster_id}"
                 raise MissingEvents(
                     cluster, "income", computed >> INDEX_BITS, reported >> INDEX_BITS
                 )
+        claims = (event for event in events if _kind_of(event, family) is PaymentKind.INCOME)
+        if (listed_usd6 := sum(event.fields["amountUsd6"] for event in claims)) != claimed_usd6:
+            raise MissingEvents(cluster, "claims", listed_usd6, claimed_usd6)
 
     async def _payments(
         self,
@@ -243,12 +248,11 @@ class StatementReader(EventReader):
                 while kind is PaymentKind.ASSIGNED and payee in successors:
                     payee = successors[payee]
                 claims.append((event, kind, payee))
-        for wallet in family:
-            capital = await self._events(
-                self._capital, ("CapitalClaimed",), self._start, to.number,
-                word(share.cluster_id), address_word(wallet),
-            )  # fmt: skip
-            claims += [(event, PaymentKind.CAPITAL, event.fields["payee"]) for event in capital]
+        for event in await totals.capital_claims(self._platform, share.cluster_id).events(
+            to.number
+        ):
+            if event.fields["owner"] in family:
+                claims.append((event, PaymentKind.CAPITAL, event.fields["payee"]))
         if self._market is not None:
             async for trade in self._events_oldest_first(
                 self._market, ("Traded",), self._start, to.number, None, word(share.cluster_id)

@@ -14,11 +14,12 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ClusterShare, DecodedEvent
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId, ShareLoans
-from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
+from rackstream.statement.income_statement import PaymentKind, Payout, Share, Year
 from rackstream.types import Address, ClusterId, Digest
 
 _INTEREST, _PRINCIPAL = "interestUsd6", "principalUsd6"
@@ -115,7 +116,7 @@ class ShareLoanPayments(EventReader):
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
     ) -> list[Payout]:
         """Return the payment as a list of one row. A payment of 0 or in another year has no row."""
-        at = event.log.time or await self._block_time(event.log.block_number)
+        at = await self._time_of(event)
         if not amount_usd6 or not self._year.contains(at):
             return []
         return [

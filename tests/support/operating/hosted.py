@@ -71,6 +71,7 @@ class Hosted:
         self.per_second = self.lag = self.stuck_at = 0
         self.omits_events = False
         self.withholds, self.withheld = None, []
+        self.draw = random.Random()
         self.counts = Counter()
         self._node = node_url.removeprefix("http://")
         self._lock, self._tokens, self._filled_at = threading.Lock(), 0.0, 0.0
@@ -112,7 +113,7 @@ class Hosted:
         if is_transaction and self.withholds and self.withholds[2:].lower() in parameters[0]:
             self.withheld.append(parameters[0])
             return {"result": "0x" + keccak256(bytes.fromhex(parameters[0][2:])).hex()}
-        lag = self.stuck_at or random.choice((0, self.lag))
+        lag = self.stuck_at or self.draw.choice((0, self.lag))
         if not lag and method != "eth_getLogs":
             return self._ask(method, *parameters)
         head = self.stuck_at or max(int(self._ask("eth_blockNumber")["result"], 16) - lag, 0)

@@ -25,6 +25,7 @@ from rackstream.store.database import Database
 from rackstream.store.journal import JournalEntry, JournalStore, StoredReceipt
 from rackstream.types import ClusterId, Digest, Signature
 from tests.support.isolation import restored_chain
+from tests.support.lagging import omitting
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.scenario import USD, Scenario
 
@@ -221,3 +222,16 @@ async def test_follow__node_omitted_a_revocation__finds_it_next_time(
     await known.accounts.follow()
 
     assert channel.is_invalid
+
+
+async def test_follow__the_node_omits_a_withdrawal__finds_it_at_the_next_recheck(
+    known, collector, customer, monkeypatch
+):
+    payer = (await known.channel()).payer
+    collector.payments.requestWithdrawal(2 * USD, sender=customer)
+    with omitting("InferencePayments.WithdrawalRequested"):
+        await known.accounts.follow()
+        assert payer.requested_usd6 == 0
+        monkeypatch.setattr(accounts_module, "RECHECK_SECONDS", 0)
+        await known.accounts.follow()
+    assert payer.requested_usd6 == 2 * USD

@@ -17,8 +17,10 @@ from rackstream.index.chain_index import ChainIndex
 from rackstream.store.database_lock import DatabaseLock
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
+from tests.support.lagging import omitting
 from tests.support.pages import web_settings
-from tests.unit.index.conftest import address
+from tests.support.scenario import SHARE
+from tests.unit.index.conftest import address, earn
 
 
 async def test_pages__database_has_no_tables_yet__say_that_history_is_missing(
@@ -95,3 +97,19 @@ async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards
         await asyncio.sleep(0)
         chain.mine(10)
         assert await waiting == []
+
+
+async def test_running__the_node_omitted_an_event__rebuilds_the_index(
+    client, deployment, database, indexer, scenario, holder, customer, monkeypatch
+):
+    cluster_id, _ = scenario.live_cluster([holder], [SHARE])
+    earn(scenario, customer, cluster_id)
+    with omitting("Waterfall.IncomeDistributed"):
+        await indexer.run_once()
+    monkeypatch.setattr(chain_index, "ACCOUNTS_PER_MINUTE", 3_000)
+    await database.close()
+    index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
+
+    async with index.running():
+        await _until(index, 'rackstream_index_compared_total{result="different"}', 1)
+        await _until(index, 'rackstream_index_compared_total{result="equal"}', 1)

@@ -17,13 +17,13 @@ from rich.console import Console
 from rackstream.audit.checks.finding import Outcome, Section
 from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.clusters.plans import appoint
 from rackstream.library import statements
 from rackstream.statement.income_statement import (
     IncomeStatement,
-    MissingEvents,
     PaymentKind,
     Payout,
     Source,

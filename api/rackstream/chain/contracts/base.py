@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 
 from rackstream.chain.abi import ContractAbi, contract_abi
 from rackstream.chain.client import ChainClient
+from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.plan import Step
 from rackstream.chain.views import (
     Log,
@@ -71,14 +72,28 @@ class Contract:
         first_indexed: Sequence[bytes] = (),
     ) -> list[DecodedEvent]:
         """Fetch these events, oldest first. `first_indexed` filters the first indexed field."""
-        by_topic = {self.abi.events[name].topic: self.abi.events[name] for name in names}
-        topics: list[bytes | Sequence[bytes] | None] = [list(by_topic)]
-        if first_indexed:
-            topics.append(list(first_indexed))
+        topics = self._filter(names, first_indexed).topics
         logs = await self.client.logs(
             addresses=[self.address], topics=topics, from_block=from_block, to_block=to_block
         )
-        return [self._decoded(log) for log in logs if log.topics[0] in by_topic]
+        wanted = self.topics_of(names)
+        return [self._decoded(log) for log in logs if log.topics[0] in wanted]
+
+    async def events_again(
+        self, names: Sequence[str], blocks: range, first_indexed: Sequence[bytes] = ()
+    ) -> list[DecodedEvent]:
+        """Like `events`, but ask every node instead of a cache, and repair the cache."""
+        logs = await self.client.logs_again(self._filter(names, first_indexed), blocks)
+        return self.decode_logs(logs)
+
+    def topics_of(self, names: Sequence[str]) -> list[bytes]:
+        return [self.abi.events[name].topic for name in names]
+
+    def _filter(self, names: Sequence[str], first_indexed: Sequence[bytes]) -> LogFilter:
+        topics = [self.topics_of(names)]
+        if first_indexed:
+            topics.append(list(first_indexed))
+        return LogFilter([self.address], topics)
 
     async def newest_first(
         self, names: Sequence[str], *, from_block: int, first_indexed: int | str | None = None
@@ -87,9 +102,7 @@ class Contract:
 
         `first_indexed`, an integer or an address, filters the first indexed field.
         """
-        topics: list[bytes | Sequence[bytes] | None] = [
-            [self.abi.events[name].topic for name in names]
-        ]
+        topics: list[bytes | Sequence[bytes] | None] = [self.topics_of(names)]
         if first_indexed is not None:
             number = int(first_indexed, 16) if isinstance(first_indexed, str) else first_indexed
             topics.append(number.to_bytes(32))

@@ -5,13 +5,18 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from rackstream.audit.cross_checks import CrossChecks
-from rackstream.audit.revenue_auditor import RELATION_EVENTS, RevenueAuditor, relations_of
+from rackstream.audit.revenue_auditor import (
+    RELATION_EVENTS,
+    RevenueAuditor,
+    measured_in,
+    relations_of,
+)
 from rackstream.chain import roles
-from rackstream.chain.contracts import Contract, RelatedParties
+from rackstream.chain.contracts import Contract, DecodedEvent, RelatedParties, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -21,6 +26,7 @@ from rackstream.domain.revenue.income_sources import (
     income_sources,
     unrelated_payments,
 )
+from rackstream.domain.revenue.outside_income import unpack_line
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -116,6 +122,16 @@ class PayerReader:
         return await vehicle_at(self._platform, issuer)
 
 
+@dataclass(frozen=True)
+class _Progress:
+    """What was read up to a block. The last events link it to the contracts' totals."""
+
+    measured: dict[Epoch, ClusterFigures] = field(default_factory=dict)
+    payments: list[Payment] = field(default_factory=list)
+    last_hour: DecodedEvent | None = None
+    last_income: DecodedEvent | None = None
+
+
 class _History:
     """A cache of one cluster's payments, measured hours, roles and related parties. Hours and
     payments are dropped after HISTORY_DAYS."""
@@ -131,8 +147,9 @@ class _History:
             [word(roles.over(office, cluster_id)) for office in _OFFICES],
         )
         self._last: Block | None = None
-        self._measured: dict[Epoch, ClusterFigures] = {}
-        self._payments: list[Payment] = []
+        self._hours = totals.final_hours(platform, cluster_id)
+        self._income = totals.income(platform, cluster_id)
+        self._progress = _Progress()
         self._turn = asyncio.Lock()
 
     async def until(
@@ -140,18 +157,32 @@ class _History:
     ) -> tuple[dict[Epoch, ClusterFigures], list[Payment]]:
         to, oldest = block.number, Epoch(24 * max(epoch_at(block.time) // 24 - HISTORY_DAYS, 0))
         async with self._turn:
-            last, measured, payments = self._last, self._measured, self._payments
-            if last and await self._client.continues(last, block):
-                since = last.number + 1
+            if self._last and await self._client.continues(self._last, block):
+                known = self._progress
+                since = income_since = self._last.number + 1
+                if since > to:
+                    return known.measured, known.payments
             else:
                 since = await auditor.first_block(oldest, block)
-                measured, payments = {}, await auditor.lines_before(since)
-            if since <= to:
-                hours, paid = await asyncio.gather(
-                    auditor.measured(since, to), auditor.paid(since, to)
-                )
-                measured, payments = {**measured, **hours}, [*payments, *paid]
-            self._measured = {epoch: hour for epoch, hour in measured.items() if epoch >= oldest}
-            self._payments = [paid for paid in payments if paid.period or paid.epoch >= oldest]
+                known = _Progress(last_hour=await auditor.last_hour_before(since))
+                # A statement's line can be for days long after its payment.
+                income_since = 0
+            final, income = await asyncio.gather(
+                self._hours.events(to, since=since, after=known.last_hour),
+                self._income.events(to, since=income_since, after=known.last_income),
+            )
+            relevant = [
+                event
+                for event in income
+                if event.log.block_number >= since or unpack_line(event.fields["ref"])
+            ]
+            payments = known.payments + await auditor.paid(relevant, since, to)
+            measured = known.measured | measured_in(final)
+            self._progress = _Progress(
+                measured={epoch: hour for epoch, hour in measured.items() if epoch >= oldest},
+                payments=[paid for paid in payments if paid.period or paid.epoch >= oldest],
+                last_hour=final[-1] if final else known.last_hour,
+                last_income=income[-1] if income else known.last_income,
+            )
             self._last = block
-            return self._measured, self._payments
+            return self._progress.measured, self._progress.payments

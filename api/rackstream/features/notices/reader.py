@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
@@ -64,9 +64,7 @@ class NoticeReader:
         self.auctions = AuctionReader(platform)
         self.roles = RoleReader(platform)
         self._officers = OfficerReader(platform, self.roles)
-        self._draws = FollowedEvents(
-            platform.waterfall, ["ReserveDrawn"], platform.block_of("Waterfall")
-        )
+        self._draws: dict[int, FollowedEvents] = {}
         self._schedules: FollowedEvents | None = None
         if platform.deployment.find("Authority"):
             names = ["OperationScheduled"]
@@ -201,17 +199,17 @@ class NoticeReader:
         return Address(await self._platform.registry.read("issuerOf", id_, block=block.number))
 
     async def _reserve_draws(self, cluster: ClusterReading, block: Block) -> list[Notice]:
-        events = await self._draws_until(block) if cluster.income.reserve_drawn else []
+        return await self._draw_notices(block, cluster.id) if cluster.income.reserve_drawn else []
+
+    @cached()
+    async def _draw_notices(self, block: Block, cluster_id: int) -> list[Notice]:
+        total = totals.reserve_draws(self._platform, cluster_id)
+        draws = self._draws.setdefault(cluster_id, FollowedEvents.of(total))
         return [
             messages.reserve_draw_notice(event, at)
-            for event in events
-            if event.fields["clusterId"] == cluster.id
-            and (at := await self._draws.time_of(event)) > block.time - NEWS_SECONDS
+            for event in await draws.until(block.number)
+            if (at := await draws.time_of(event)) > block.time - NEWS_SECONDS
         ]
-
-    @cached(BLOCKS_KEPT)
-    async def _draws_until(self, block: Block) -> list[DecodedEvent]:
-        return await self._draws.until(block.number)
 
     @cached(BLOCKS_KEPT)
     async def _replacements(self, block: Block) -> dict[int, int]:

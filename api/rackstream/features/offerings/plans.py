@@ -6,12 +6,13 @@ from contextlib import suppress
 from itertools import compress
 from typing import Final
 
+from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
-from rackstream.features.offerings.contract import Offering, Vehicle, first_block
+from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.lost_wallets import freeze_step, refunds_lost_wallets
 from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
 from rackstream.features.offerings.reader.offerings import OfferingReader
@@ -266,10 +267,9 @@ async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd
 
 async def returned_by(platform: Platform, cluster_id: int, payer: Address) -> int:
     """The total that an account has given back to an offering, in 10⁻⁶ dollars."""
-    events = (await _known(platform, cluster_id)).newest_first(
-        ["MoneyReturned"], from_block=first_block(platform), first_indexed=cluster_id
-    )
-    payments = [event.fields async for event in events]
+    await _known(platform, cluster_id)
+    events = await supplier_funds(platform, cluster_id).events()
+    payments = [event.fields for event in events if event.name == "MoneyReturned"]
     return sum(payment["amountUsd6"] for payment in payments if payment["payer"] == payer)
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from rackstream.chain.abi import record_of
-from rackstream.chain.contracts import ZERO_ADDRESS, At, ClusterShare, DecodedEvent
+from rackstream.chain.contracts import ZERO_ADDRESS, At, ClusterShare, DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
@@ -89,12 +89,10 @@ async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
     share = await platform.share(cluster_id)
     recorded = platform.deployment.shares.get(cluster_id)
     issued: Counter[Address] = Counter()
-    async for event in share.newest_first(
-        ["Transfer"],
-        from_block=recorded.block if recorded else platform.block_of("ClusterRegistry"),
-        first_indexed=ZERO_ADDRESS,
-    ):
-        issued[event.fields["to"]] += event.fields["value"]
+    start = recorded.block if recorded else platform.block_of("ClusterRegistry")
+    for event in await totals.share_supply(share, start).events():
+        if event.fields["from"] == ZERO_ADDRESS:
+            issued[event.fields["to"]] += event.fields["value"]
     return issued
 
 
@@ -175,9 +173,8 @@ class OpenOrderReader:
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
         self._events: FollowedEvents | None = None
-        if record := platform.deployment.find("Enforcement"):
-            contract = platform.contract("Enforcement")
-            self._events = FollowedEvents(contract, ["OrderProposed"], record.block)
+        if platform.deployment.find("Enforcement"):
+            self._events = FollowedEvents.of(totals.legal_orders(platform))
 
     async def of(self, block: Block, owner: Address) -> list[Order]:
         """List the open legal orders against a wallet, oldest first."""

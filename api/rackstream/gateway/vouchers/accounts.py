@@ -11,6 +11,7 @@ subtracted twice. That is safe, whereas the opposite order would overstate the p
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -35,6 +36,9 @@ After that, or while the node is stuck, the cached balances may be out of date."
 
 # After a longer gap, all payers are refreshed instead of searching the events.
 _MAX_EVENT_BLOCKS: Final = 1_000
+
+RECHECK_SECONDS: Final = 600.0
+"""Each cached payer is read again this often, in case the node has omitted one of its events."""
 
 # Concurrent reads, limited so that neither a new block nor requests of unknown payers flood the
 # node.
@@ -72,6 +76,8 @@ class Accounts:
         # A block that was read, the hash of the newest block, and the recent events.
         self._anchor: Block | None = None
         self._last_hash = b""
+        self._unchecked: list[Address] = []
+        self._rechecked_at = time.monotonic()
         self._events: dict[Log, DecodedEvent] = {}
         self._last_read_at: float | None = None
 
@@ -221,6 +227,15 @@ class Accounts:
         if self._anchor is None or self._last_hash != block.hash:
             await self._follow_until(block)
         self._last_read_at = asyncio.get_running_loop().time()
+        await self._recheck()
+
+    async def _recheck(self) -> None:
+        """Refresh a few of the payers whose turn it is, so that new blocks need not wait."""
+        if not self._unchecked and time.monotonic() - self._rechecked_at >= RECHECK_SECONDS:
+            self._unchecked = list(self._payers)
+            self._rechecked_at = time.monotonic()
+        await self.refresh_all(self._unchecked[-_MAX_CONCURRENT_READS:])
+        del self._unchecked[-_MAX_CONCURRENT_READS:]
 
     async def _follow_until(self, block: Block) -> None:
         """Refresh each payer for whom an event has appeared or vanished in the blocks up to

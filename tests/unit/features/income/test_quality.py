@@ -247,7 +247,9 @@ def test_paid__inference__less_its_fees_is_what_the_cluster_received(record, boo
     charged(3 * USD, 5 * USD)
     to = chain.blocks.height
 
-    (paid,) = record.read(lambda platform: RevenueAuditor(platform, ClusterId(1)).paid(since, to))
+    (paid,) = record.read(
+        lambda platform: RevenueAuditor(platform, ClusterId(1)).paid([], since, to)
+    )
 
     assert paid.amount_usd6 == 8 * USD
     assert paid.amount_usd6 - paid.fees_usd6 == books.state.received - before

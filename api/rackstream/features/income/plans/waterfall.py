@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from rackstream.chain.contracts import CapitalProceeds, Contract
+from rackstream.chain.contracts import CapitalProceeds, totals
 from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind, ProceedsKind
@@ -33,7 +33,7 @@ async def plan_payment(
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
     if any(reference) and await _has_event(
-        platform, waterfall, "IncomeReceived", cluster_id, payer=sender, ref=reference
+        totals.income(platform, cluster_id), payer=sender, ref=reference
     ):
         return Plan(
             note=f"nothing sent: {sender} has already paid cluster {cluster_id} with this reference"
@@ -95,7 +95,7 @@ async def plan_reserve_draw(
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
     same = {"payee": payee, "amountUsd6": usd6, "documentHash": document}
-    if await _has_event(platform, waterfall, "ReserveDrawn", cluster_id, **same):
+    if await _has_event(totals.reserve_draws(platform, cluster_id), **same):
         return Plan(note=f"nothing sent: {payee} already got {price(usd6)} for this reference")
     text = f"Pay {price(usd6)} from cluster {cluster_id}’s reserve to {payee}."
     return Plan.of(waterfall.step("drawReserve", cluster_id, usd6, payee, document, text=text))
@@ -114,7 +114,7 @@ async def plan_proceeds_deposit(
     capital = platform.get(CapitalProceeds)
     same = {"payer": sender, "amountUsd6": usd6, "reference_": reference}
     done_before = None
-    if await _has_event(platform, capital, "ProceedsReceived", cluster_id, **same):
+    if await _has_event(totals.proceeds(platform, cluster_id), **same):
         done_before = f"{sender} has already deposited {price(usd6)} with this reference."
     text = f"Deposit {price(usd6)} for the final holders of cluster {cluster_id}."
     return Plan.of(
@@ -125,12 +125,5 @@ async def plan_proceeds_deposit(
     )
 
 
-async def _has_event(
-    platform: Platform, contract: Contract, name: str, cluster_id: int, /, **fields: object
-) -> bool:
-    async for event in contract.newest_first(
-        [name], from_block=platform.block_of(contract.ABI), first_indexed=cluster_id
-    ):
-        if all(event.fields[key] == value for key, value in fields.items()):
-            return True
-    return False
+async def _has_event(total: totals.Total, /, **fields: object) -> bool:
+    return any(fields.items() <= event.fields.items() for event in await total.events())

@@ -8,7 +8,7 @@ from itertools import accumulate
 from typing import Final
 
 from rackstream.chain.abi import record_of
-from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import text_of
@@ -214,7 +214,7 @@ class LeaseReader:
         self.contract = platform.find(Leases)
         self._books: FollowedBook[LeaseBook] | None = None
         if self.contract is not None:
-            events = FollowedEvents(self.contract, LEASE_EVENTS, platform.block_of(Leases.ABI))
+            events = FollowedEvents.of(totals.leases(platform, LEASE_EVENTS))
             self._books = FollowedBook(events, LeaseBook(), _after)
 
     async def book(self, block: int | None = None) -> LeaseBook:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import pairwise
 
-from rackstream.chain.contracts import At
+from rackstream.chain.contracts import At, totals
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
@@ -111,17 +111,11 @@ async def find_call(platform: Platform, cluster_id: int, prefix: str) -> Pending
 
 async def lent_by(platform: Platform, facility: Facility, lender: Address) -> int:
     """Sum an account's deposits to a loan, in 10⁻⁶ dollars."""
-    return await _sum_of(platform, facility, "Deposit", "assets", lender)
+    events = await totals.loan_deposits(facility, first_block(platform)).events()
+    return sum(event.fields["assets"] for event in events if event.fields["sender"] == lender)
 
 
 async def repaid_by(platform: Platform, facility: Facility, payer: Address) -> int:
     """Sum an account's repayments of a loan, in 10⁻⁶ dollars."""
-    return await _sum_of(platform, facility, "Repaid", "amountUsd6", payer)
-
-
-async def _sum_of(
-    platform: Platform, facility: Facility, name: str, field: str, account: Address
-) -> int:
-    start = first_block(platform)
-    events = facility.newest_first([name], from_block=start, first_indexed=account)
-    return sum([int(event.fields[field]) async for event in events])
+    events = await totals.repayments(facility, first_block(platform)).events()
+    return sum(event.fields["amountUsd6"] for event in events if event.fields["payer"] == payer)

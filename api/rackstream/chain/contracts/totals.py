@@ -1,0 +1,313 @@
+"""Checks events against the totals that their contracts keep.
+
+A node can leave events out of a valid answer. A missing payment then looks unpaid.
+
+1. Add up the events, and compare the sum with the contract's state at the same block.
+2. If they differ, ask every node again: for the recent blocks first, then for each gap. What turns
+   up also repairs the event cache.
+3. If they still differ, raise MissingEvents.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Final
+
+from rackstream.chain.contracts.base import ZERO_ADDRESS, Contract, DecodedEvent
+from rackstream.chain.log_reader import RECENT_BLOCKS
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.eip712 import word
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.errors import ChainError
+
+_RETRY_SECONDS: Final = (0.0, 0.1, 0.3, 0.6)
+
+_Measure = Callable[[DecodedEvent], int]
+_State = Callable[[int], Awaitable[int]]
+
+
+class MissingEvents(ChainError):
+    """A node's events do not add up to what the contracts report."""
+
+    code = "missing-events"
+
+    def __init__(self, subject: str, what: str, computed: int, reported: int) -> None:
+        super().__init__(
+            f"the events of {subject} add up to {computed} units of {what}, but the contract"
+            f" reports {reported}: the node leaves events out, or has deleted old events; try"
+            " another",
+            value=computed,
+            limit=reported,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class Total:
+    """A figure in a contract's state, and the events that change it from block `start` on.
+
+    Attributes:
+        what: The figure's name, for messages.
+        cluster_id: If given, only events with this first indexed field count.
+        change: Returns what an event adds to the figure.
+        state: Reads the figure at a block.
+        running: Returns the figure after an event, if events state it. It locates a gap.
+    """
+
+    what: str
+    contract: Contract
+    names: Sequence[str]
+    start: int
+    change: _Measure
+    state: _State
+    cluster_id: int | None = None
+    running: _Measure | None = None
+
+    @property
+    def first_indexed(self) -> list[bytes]:
+        return [] if self.cluster_id is None else [word(self.cluster_id)]
+
+    async def events(
+        self, block: int | None = None, *, since: int = 0, after: DecodedEvent | None = None
+    ) -> list[DecodedEvent]:
+        """List all events up to `block` (default: the newest), oldest first. To continue from the
+        block `since`, pass the last event before it as `after`. Raises MissingEvents."""
+        if block is None:
+            block = (await self.contract.client.block()).number
+        contract = self.contract
+        contract.client.follow(contract.address, contract.topics_of(self.names))
+        found = await contract.events(
+            self.names,
+            from_block=max(self.start, since),
+            to_block=block,
+            first_indexed=self.first_indexed,
+        )
+        return await self.completed(found, block, after)
+
+    async def completed(
+        self, events: list[DecodedEvent], block: int, after: DecodedEvent | None = None
+    ) -> list[DecodedEvent]:
+        """Add what `events` lack between the event `after` and `block`. Raises MissingEvents."""
+        opening = self.running(after) if self.running and after else 0
+        position = after.position if after else (self.start, -1)
+        attempt = 0
+        while True:
+            computed = opening + sum(map(self.change, events))
+            reported = await self.state(block)
+            if computed == reported:
+                return events
+            if attempt == len(_RETRY_SECONDS):
+                raise MissingEvents(self._subject, self.what, computed, reported)
+            await asyncio.sleep(_RETRY_SECONDS[attempt])
+            oldest = 0 if attempt else block - RECENT_BLOCKS
+            known = {event.position: event for event in events}
+            for first, last in self._gaps(events, (position[0], opening), (block, reported)):
+                found = await self.contract.events_again(
+                    self.names, range(max(first, oldest), last + 1), self.first_indexed
+                )
+                known |= {event.position: event for event in found if event.position > position}
+            events = sorted(known.values(), key=attrgetter("position"))
+            attempt += 1
+
+    def _gaps(
+        self, events: Sequence[DecodedEvent], start: tuple[int, int], end: tuple[int, int]
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the first and last block of each range that lacks events. `start` and `end` are
+        pairs of a block and the figure."""
+        first, figure = start
+        last, reported = end
+        if self.running is None:
+            yield first, last
+            return
+        for event in events:
+            if figure + self.change(event) != self.running(event):
+                yield first, event.log.block_number
+            first = event.log.block_number
+            figure = self.running(event)
+        if figure != reported:
+            yield first, last
+
+    @property
+    def _subject(self) -> str:
+        if self.cluster_id is None:
+            return f"{self.contract.abi.name} {self.contract.address}"
+        return f"cluster {self.cluster_id}"
+
+
+def income(platform: Platform, cluster_id: int) -> Total:
+    contract = platform.waterfall
+    return _dollars(
+        what="income",
+        contract=contract,
+        name="IncomeReceived",
+        start=platform.block_of("Waterfall"),
+        state=_state(contract, "state", cluster_id, member="received"),
+        cluster_id=cluster_id,
+    )
+
+
+def reserve_draws(platform: Platform, cluster_id: int) -> Total:
+    contract = platform.waterfall
+    return _dollars(
+        what="draws on the reserve",
+        contract=contract,
+        name="ReserveDrawn",
+        start=platform.block_of("Waterfall"),
+        state=_state(contract, "state", cluster_id, member="reserveDrawn"),
+        cluster_id=cluster_id,
+    )
+
+
+def proceeds(platform: Platform, cluster_id: int) -> Total:
+    contract = platform.contract("CapitalProceeds")
+    return _dollars(
+        what="proceeds",
+        contract=contract,
+        name="ProceedsReceived",
+        start=platform.block_of("CapitalProceeds"),
+        state=_state(contract, "proceeds", cluster_id, member="receivedUsd6"),
+        cluster_id=cluster_id,
+    )
+
+
+def capital_claims(platform: Platform, cluster_id: int) -> Total:
+    contract = platform.contract("CapitalProceeds")
+    return Total(
+        what="claimed proceeds",
+        contract=contract,
+        names=["CapitalClaimed"],
+        start=platform.block_of("CapitalProceeds"),
+        change=_field("amountUsd6"),
+        state=_state(contract, "proceeds", cluster_id, member="paidUsd6"),
+        cluster_id=cluster_id,
+    )
+
+
+def supplier_funds(platform: Platform, cluster_id: int) -> Total:
+    """A change of supplier resets the paid and the returned sum, but keeps their difference."""
+    contract = platform.contract("Offering")
+    signs = {"MoneyReleased": 1, "MoneyReturned": -1}
+
+    async def kept(block: int) -> int:
+        sums = await contract.read("totalsOf", cluster_id, block=block)
+        return int(sums.releasedUsd6 - sums.returnedUsd6)
+
+    return Total(
+        what="payments to the supplier",
+        contract=contract,
+        names=list(signs),
+        start=platform.block_of("Offering"),
+        change=lambda event: signs[event.name] * event.fields["amountUsd6"],
+        state=kept,
+        cluster_id=cluster_id,
+    )
+
+
+def repayments(facility: Contract, start: int) -> Total:
+    state = _state(facility, "loan", member="repaidUsd6")
+    return _dollars(what="repayments", contract=facility, name="Repaid", start=start, state=state)
+
+
+def loan_deposits(facility: Contract, start: int) -> Total:
+    """A loan's vault shares are created by deposits alone, and are never burnt."""
+    return Total(
+        what="vault shares",
+        contract=facility,
+        names=["Deposit"],
+        start=start,
+        change=_field("shares"),
+        state=_state(facility, "totalSupply"),
+    )
+
+
+def share_supply(share: Contract, start: int) -> Total:
+    """Only transfers that issue or burn shares are checked."""
+
+    def change(event: DecodedEvent) -> int:
+        sign = (event.fields["from"] == ZERO_ADDRESS) - (event.fields["to"] == ZERO_ADDRESS)
+        return int(sign * event.fields["value"])
+
+    return Total(
+        what="shares",
+        contract=share,
+        names=["Transfer"],
+        start=start,
+        change=change,
+        state=_state(share, "totalSupply"),
+    )
+
+
+def final_hours(platform: Platform, cluster_id: int) -> Total:
+    return Total(
+        what="GPU time",
+        contract=platform.oracle,
+        names=["FiguresFinal"],
+        start=platform.block_of("MetricsOracle"),
+        change=lambda event: ClusterFigures.unpack(event.fields["figures"]).contracted_gpu_seconds,
+        state=_state(platform.oracle, "reading", cluster_id, member="contractedGpuSeconds"),
+        cluster_id=cluster_id,
+        # PackedReading.sol has the layout.
+        running=lambda event: (event.fields["reading"] >> 112) % 2**56,
+    )
+
+
+def legal_orders(platform: Platform) -> Total:
+    contract = platform.contract("Enforcement")
+    return Total(
+        what="legal orders",
+        contract=contract,
+        names=["OrderProposed"],
+        start=platform.block_of("Enforcement"),
+        change=lambda _: 1,
+        state=_state(contract, "orderCount"),
+        running=_field("orderId"),
+    )
+
+
+def leases(platform: Platform, names: Sequence[str]) -> Total:
+    """Of the events `names`, only those of new leases are checked."""
+    contract = platform.contract("Leases")
+    return Total(
+        what="leases",
+        contract=contract,
+        names=names,
+        start=platform.block_of("Leases"),
+        change=lambda event: event.name == "Rented",
+        state=_state(contract, "leaseCount"),
+    )
+
+
+def _dollars(
+    *,
+    what: str,
+    contract: Contract,
+    name: str,
+    start: int,
+    state: _State,
+    cluster_id: int | None = None,
+) -> Total:
+    """Build the total of an event that states its amount and the resulting sum."""
+    return Total(
+        what=what,
+        contract=contract,
+        names=[name],
+        start=start,
+        change=_field("amountUsd6"),
+        state=state,
+        cluster_id=cluster_id,
+        running=_field("totalUsd6"),
+    )
+
+
+def _field(name: str) -> _Measure:
+    return lambda event: int(event.fields[name])
+
+
+def _state(contract: Contract, function: str, *arguments: int, member: str | None = None) -> _State:
+    async def read(block: int) -> int:
+        value = await contract.read(function, *arguments, block=block)
+        return int(getattr(value, member) if member else value)
+
+    return read

@@ -1,0 +1,43 @@
+"""Commands do not believe events that differ from their contract's totals."""
+
+import pytest
+
+from tests.support.lagging import omitting
+from tests.support.scenario import USD
+
+DRAW = "cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A"
+
+
+@pytest.mark.parametrize(
+    ("event", "line"),
+    [
+        ("Waterfall.IncomeReceived", "income pay 1 --dollars 7 --ref A"),
+        ("Waterfall.ReserveDrawn", DRAW),
+        ("Facility.Deposit", "loan fund 1 --total 100000"),
+        ("Facility.Repaid", "loan repay 1 --total 7"),
+    ],
+)
+def test_payment__its_event_is_omitted__is_not_repeated(lent, terminal, trustee, event, line):
+    account = trustee if line == DRAW else lent.lender
+    lent.scenario.give_usd(account, 7 * USD)
+    lent.earn(lent.lender, 50_000 * USD)
+    terminal.ok(line, account)
+
+    with omitting(event):
+        assert "the node leaves events out" in terminal.refused(line, account)
+    with omitting(event, times=2):
+        assert "nothing sent" in terminal.ok(line, account)
+
+
+@pytest.mark.parametrize(
+    "event", ["Waterfall.IncomeReceived", "Waterfall.ReserveDrawn", "MetricsOracle.FiguresFinal"]
+)
+def test_view__an_event_is_omitted__shows_no_wrong_figure(borrowing, terminal, trustee, event):
+    borrowing.earn(trustee, 50_000 * USD)
+    terminal.ok(DRAW, trustee)
+    complete = terminal.json("cluster view 1")
+
+    with omitting(event):
+        assert "the node leaves events out" in terminal.refused("cluster view 1")
+    with omitting(event, times=1):
+        assert terminal.json("cluster view 1") == complete
