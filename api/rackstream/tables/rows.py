@@ -79,6 +79,7 @@ class Rows:
         self.fields: Sequence[str] = ()
         """All cells of the current row."""
         self.separator = self._header.separator
+        self.names = self._header.names
         self.titles = self._header.titles
         self.left_out: Counter[str] = Counter()
         """The number of skipped rows and columns, by kind. Callers add what they skip."""

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 import click
@@ -27,6 +28,7 @@ from rackstream.tables.options import layout_option
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from rackstream.chain.plan import Plan
     from rackstream.features.income.statements.comparison import Comparison
     from rackstream.features.income.statements.lines import Summary
     from rackstream.kit.cli.run import Run
@@ -124,6 +126,19 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
     multiple=True,
     help="Leave out rows that have a cell with this text. Repeatable.",
 )
+@click.option(
+    "--where",
+    "conditions",
+    metavar="COLUMN=VALUE",
+    multiple=True,
+    help="Keep only rows with this value; with != instead of =, leave them out. Repeatable.",
+)
+@click.option(
+    "--expect",
+    type=SixDecimals(),
+    metavar="DOLLARS",
+    help="Send nothing unless this is the sum to pay.",
+)
 @click.option("--instalments", is_flag=True, help="Add up rows that have the same reference.")
 @click.option(
     "--new",
@@ -146,6 +161,8 @@ async def import_statement(
     days: int,
     counted: tuple[str, ...],
     skipped: tuple[str, ...],
+    conditions: tuple[str, ...],
+    expect: int | None,
     instalments: bool,
     new: tuple[str, ...],
     top_up: bool,
@@ -155,17 +172,24 @@ async def import_statement(
     """Pay a cluster the income that it earned elsewhere, as listed in a statement.
 
     FILE is an export of Stripe, PayPal, Xero or QuickBooks, the output of `vastai show earnings
-    --raw`, or any table with date, amount and reference. A line is skipped if it was already paid,
-    from whichever account.
+    --raw`, or a bank's export or any other table with dates and amounts. A line is skipped if it
+    was already paid, from whichever account.
     """
-    from rackstream.features.income.plans.imports import plan_import, require_importer
+    from rackstream.chain.signer import use_up_nonces
+    from rackstream.features.income.plans.imports import (
+        doubtful_nonces,
+        plan_import,
+        require_importer,
+    )
     from rackstream.features.income.statement_file import read_statement
+    from rackstream.features.income.statements.choices import Choices, Condition
     from rackstream.features.income.statements.comparison import compare, read_payments
-    from rackstream.features.income.statements.table import Choices
 
     platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
     verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
-    choices = Choices(days, verdicts, instalments)
+    choices = Choices(
+        days, verdicts, instalments, conditions=list(map(Condition.parse, conditions))
+    )
     lines, summary = read_statement(path, today, layout, machines, choices)
 
     async def compared() -> Comparison:
@@ -181,16 +205,44 @@ async def import_statement(
     _show_statement(run, len(lines), summary, found)
     if found.due and not other_account:
         await require_importer(platform, run.address, cluster_id)
+    usd6 = sum(found.due.values())
+    if usd6 and expect is not None and usd6 != expect:
+        raise Conflict(
+            f"the sum to pay is {price(usd6)}, not {price(expect)}: nothing was sent",
+            value=usd6,
+            limit=expect,
+        )
     plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
+    if doubts := len(summary.warnings) + len(found.warnings) + len(found.changed):
+        plan = _with_term(plan, f"Warning: read the warnings about this file above ({doubts:,}).")
+    signs_here = found.due and run.mode.sender is None
+    if signs_here and (nonces := await doubtful_nonces(platform, run.address, nonce)):
+        term = (
+            f"Up to {len(nonces)} empty transactions come first, in case an import was interrupted."
+            " Payments that you signed then may still be mined, and are not repeated."
+        )
+        await run.planned(_with_term(plan, term))
+        await use_up_nonces(platform.client, run.signer, nonces)
+        await run.wait_for_pending()
+        accepted = found.due
+        nonce = await platform.client.nonce_of(run.address)
+        found = await compared()
+        run.asks = run.asks and not found.due.items() <= accepted.items()
+        plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
     if await run.send(plan, recheck=require_unpaid):
         usd6 = sum(found.due.values())
         run.say(f"{price(usd6)} paid to cluster {cluster_id}", amountUsd6=usd6)
+
+
+def _with_term(plan: Plan, term: str) -> Plan:
+    return replace(plan, terms=[*plan.terms, term])
 
 
 def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
     """Print how the statement was read, and which amounts are skipped, already paid or due."""
     notes = list(summary)
     notes += [f"{own} was paid as {other!r}." for own, other in found.renamed.items()]
+    notes += [f"warning: {text}" for text in found.warnings]
     for text in (*notes, *(f"warning: {text}" for text in found.changed)):
         run.warn(text)
     left_out, due = dict(+summary.left_out), sum(found.due.values())

@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.errors import TableRefused
+from rackstream.features.income.statements.choices import NO_CHOICES, Choices
 from rackstream.features.income.statements.formats import REQUIRED, format_of, required_columns
 from rackstream.features.income.statements.lines import Line, Summary
-from rackstream.features.income.statements.table import NO_CHOICES, Choices, TableReader
+from rackstream.features.income.statements.table import TableReader
 from rackstream.features.income.statements.vast import is_vast, read_earnings
-from rackstream.tables.columns import with_layout
+from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import HEADER_ROWS
 from rackstream.tables.layout import NO_LAYOUT, Layout
@@ -31,18 +32,38 @@ def read_statement(
 ) -> tuple[list[Line], Summary]:
     """Read the lines of income, and a summary of how the file was read. `machines` are the
     cluster's machine ids at Vast.ai. Raises InvalidInput."""
-    required = required_columns()
     named = {key: name for key, name in layout.columns.items() if key in REQUIRED}
     finding = replace(layout, columns=named)
-    rest = _limited(table_lines(path, required, finding))
-    start = list(islice(rest, HEADER_ROWS))
+    strict = required_columns()
+    lenient = [replace(column, is_required=column.key != "reference") for column in strict]
+    # A sheet or header with references is preferred to one without.
+    try:
+        start, rest = _opened(path, strict, finding)
+    except TableRefused:
+        if not path.is_file():
+            raise
+        start, rest = _opened(path, lenient, finding)
     if is_vast(start):
+        if choices.conditions:
+            raise TableRefused("--where is for tables: use --machine")
         return read_earnings(chain(start, rest), set(machines), today)
     if machines:
-        raise TableRefused("--machine is for Vast.ai's earnings: use --layout only=COLUMN=VALUE")
-    form = format_of(header_of(start, with_layout(required, finding)).names)
-    reader = TableReader(chain(start, rest), form, layout, choices)
+        raise TableRefused("--machine is for Vast.ai's earnings: use --where COLUMN=VALUE")
+    required: Collection[str] = REQUIRED
+    header = header_of(start, with_layout(strict, finding))
+    if not header.is_complete:
+        header = header_of(start, with_layout(lenient, finding))
+        # Two columns of references are an error, not a table without any.
+        if not any(places for column, places in header.places.items() if column.key == "reference"):
+            required = ("date", "amount")
+    form = format_of(header.names)
+    reader = TableReader(chain(start, rest), form, layout, choices, required=required)
     return reader.lines(today), reader.summary
+
+
+def _opened(path: Path, columns: list[Column], layout: Layout) -> tuple[list[str], Iterator[str]]:
+    rest = _limited(table_lines(path, columns, layout))
+    return list(islice(rest, HEADER_ROWS)), rest
 
 
 def _limited(text: Iterable[str]) -> Iterator[str]:

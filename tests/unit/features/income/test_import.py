@@ -42,6 +42,49 @@ def test_import__overlapping_files_and_accounts__pay_each_line_once(imported, te
     assert imported(first + second)[0] == 0
 
 
+def test_import__overlapping_files_without_references__pay_each_row_once(imported):
+    assert imported("2026-01-01,1,\n2026-01-02,20,\n")[0] == 21
+    assert imported("2026-01-03,300,\n2026-01-02,20,\n2026-01-02,20,\n")[0] == 320
+
+
+@pytest.mark.parametrize(("first", "second"), [("A", ""), ("", "A")])
+def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_is_settled(
+    imported, first, second
+):
+    imported(f"2026-01-01,5,{first}\n")
+    text = f"2026-01-01,5,{second}\n2026-01-02,20,B\n"
+    reference = second or "2026-01-01/5.00/1"
+
+    paid, said = imported(text)
+
+    assert (paid, f"--new '{reference}'" in said) == (0, True)
+    assert imported(text, f"--not-income {reference}")[0] == 20
+    assert [imported(text, f"--new {reference}")[0] for _ in range(2)] == [5, 0]
+
+
+def test_import__the_same_text_in_another_month__is_paid_once_as_advised(imported):
+    first, second = "2026-01-01,5,Rent\n", "2026-02-01,5,Rent\n"
+    imported(first)
+
+    assert "--new 'Rent@2026-02-01'" in imported(second)[1]
+    assert imported(second, "--new Rent@2026-02-01")[0] == 5
+    assert "1 paid before, 0 changed" in imported(second)[1]
+    assert imported(first + second, "--instalments --top-up")[0] == 0
+    assert "B may be paid twice" in imported("2026-02-01,5,B\n", "--dry-run")[1]
+
+
+def test_import__an_expected_sum__is_the_only_one_that_is_sent(imported):
+    paid, said = imported("2026-01-01,5,A\n", "--expect 4.99")
+    assert (paid, "the sum to pay is $5.00, not $4.99" in said) == (0, True)
+    assert imported("2026-01-01,5,A\n", "--expect 5")[0] == 5
+
+
+def test_import__more_than_the_gpus_could_earn__warns_above_the_question(imported, books, operator):
+    books.scenario.give_usd(operator, 10**7 * USD)
+    _, said = imported("2026-01-01,10000000,A\n")
+    assert "would earn only" in said.partition("Sign?")[0].splitlines()[-1]
+
+
 @pytest.fixture
 def meanwhile(monkeypatch):
     """Runs an action once, after an import has checked its lines and before it sends."""
@@ -172,7 +215,6 @@ def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
             await client.request("evm_mine", [])
         return await wait(self, client, step, tx_hash)
 
-    books.scenario.system.stablecoin.approve(books.waterfall, 40 * USD, sender=operator)
     monkeypatch.setattr(Signer, "submit", limited)
     monkeypatch.setattr(Signer, "wait", mining)
     height = chain.blocks.height

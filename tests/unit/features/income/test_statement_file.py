@@ -7,8 +7,8 @@ import pytest
 
 from rackstream.errors import InvalidInput
 from rackstream.features.income.statement_file import read_statement
+from rackstream.features.income.statements.choices import Choices, Condition
 from rackstream.features.income.statements.lines import Line, describe_days
-from rackstream.features.income.statements.table import Choices
 from rackstream.tables.layout import Layout
 
 USD, TODAY = 10**6, 20_830
@@ -74,7 +74,7 @@ def test_read_statement__periods__come_from_columns_or_the_option(read):
         ("date,amount,ref,currency\n2027-01-05,5,A,thb\n", "'thb' is not US dollars"),
         (PLAIN + "2027-01-13,81,17\n", "row 4: reference '17' has another amount"),
         (PLAIN.replace("A-1", "1.23457E+15"), "is rounded"),
-        (PLAIN.replace("A-1", ""), "row 2: the row has no reference"),
+        (PLAIN + "2027-01-31,1280.50,\n", "row 4: the row has no reference, and is the sum"),
         ("date,amount,ref\n1/2/2027,5,A\n", "ambiguous"),
         (vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), "name the cluster's with --machine"),
         (vast({20_800: 3, 20_801: 4}, {1: 2}), "days add up to $7.00, the machines to $2.00"),
@@ -131,6 +131,19 @@ def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
     assert "exceed the earnings by $2.00" in summary.warnings[0]
 
 
+def test_read_statement__a_total_at_vast__is_compared_and_not_added(read):
+    text = vast({20_800: 10}, {1: 10}).replace('"sto_earn"', '"total_earn": 10, "sto_earn"')
+    assert read(text)[0][0].usd6 == 10 * USD
+    with pytest.raises(InvalidInput, match="total_earn 8 is not the sum"):
+        read(text.replace(": 10,", ": 8,"))
+
+
+def test_read_statement__no_references__names_rows_by_day_amount_and_number(read):
+    lines, _ = read("Date,Amount\n2027-01-05,80\n2027-01-05,80.00\n2027-01-05,0.125\n")
+    references = ["2027-01-05/80.00/1", "2027-01-05/80.00/2", "2027-01-05/0.125/1"]
+    assert [line.reference for line in lines] == references
+
+
 def table(header, *rows):
     """A table with the usual three columns and `header`; each row has an amount and those cells."""
     body = (f"2027-01-05,R-{number},{row}\n" for number, row in enumerate(rows))
@@ -150,6 +163,19 @@ def table(header, *rows):
         (table("Amount,Balance Due", "70,61"), 9),
         (table("Amount Paid,Balance Due", "9,61"), 9),
         (table("Amount,Fee", "10,1"), 9),
+        (table("Amount,Amount captured", "70,9", "70,0"), 9),
+        (table("Withdrawal,Deposit", "70,", ",9"), 9),
+        (table("Amount,Type,Memo", "79,Invoice,", "70,Credit note,Write-off of R-0"), 9),
+        (table("Amount,Memo", "9,", "-7,Power for R-0"), 9),
+        (table("Amount,Status,Bank Description,Note", "9,Sent,WIRE,"), 9),
+        (
+            table(
+                "amount,account_id,transaction_id,iso_currency_code,pending",
+                "-9,a,1,USD,False",
+                "70,a,2,USD,False",
+            ),
+            9,
+        ),
         (table("Gross,Fee,Amount", "10,1,9"), 9),
         (table("Total,VAT", "12,3"), 9),
         (table("Amount,Tax,Total", "9,3,12"), 9),
@@ -168,6 +194,10 @@ def test_read_statement__columns_and_rows_that_change_the_sum__are_used(read, te
     assert sum(line.usd6 for line in read(text)[0]) == usd * USD
 
 
+def where(*texts):
+    return {"conditions": list(map(Condition.parse, texts))}
+
+
 API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
 
 
@@ -180,7 +210,24 @@ API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
             {"verdicts": {"owner deposit": False}},
         ),
         (table("Amount,State", "9,ok", "70,Void"), "--not-income", {"verdicts": {"void": False}}),
-        (table("Amount,Paid", "9,yes", "70,no"), "--not-income 'no'", {"verdicts": {"no": False}}),
+        (table("Amount,Paid", "9,yes", "70,no"), "--where 'Paid!=no'", where("Paid!=no")),
+        (table("Amount,In/Out", "9,In", "70,Out"), "outgoing", where("in/out=IN")),
+        (table("Amount,State", "9,Paid", "70,Chased"), "'State!=Chased'", where("State!=Chased")),
+        (table("Amount,Mode", "9,Test"), "--income 'Test'", {"verdicts": {"test": True}}),
+        (table("Amount,Cut,Net amount", "12,3,9"), "only $9.00", {"layout": "amount=Net amount"}),
+        (table("Amount,Zu,Balance", "9,a,9", "2,b,7"), "falls by $2.00", where("Zu!=b")),
+        (table("Amount,Zu", "4,a", "2,b", "5,c") + "Total,,7,\n", "'Zu!=b'", where("Zu=a", "Zu=c")),
+        (table("Amount,Who,At", "9,A,X", "-70,Y,X", "70,X,Y"), "transfer", where("Who!=X")),
+        (
+            "Date,Ref,Amount,Balance\n2027-01-05,A,4.5,4.5\n2027-01-05,A,4.5,9\n",
+            "the balance counts both",
+            {"adds_instalments": True},
+        ),
+        (
+            "id,created,amount,currency\npi_1,2027-01-05,900,usd\n",
+            "may be cents",
+            {"layout": "amount=#3 (cents)"},
+        ),
         (table("Amount,Status", "9,Booked"), "--income 'Booked'", {"verdicts": {"booked": True}}),
         (table("Amount,Ccy", "9,USD", "70,EUR"), "currency", {"verdicts": {"eur": False}}),
         (table("Amount (QAR)", "9"), "'amount=#3 (USD)'", {"layout": "amount=#3 (USD)"}),
@@ -212,6 +259,12 @@ def test_read_statement__a_doubt__is_refused_until_an_option_settles_it(read, te
         (PLAIN.replace("2027-01-13", "2072-01-13"), "", "in the future, first in row 3"),
         (table("Amount,Tax", "9,2"), "", "Column 'Tax' is not deducted"),
         (table("Gross,Fee", "9,2"), "amount=Gross", "Column 'Fee' is not deducted"),
+        (table("Amount,Balance", "9,109", "2,500"), "", "does not rise by the amount"),
+        (table("Amount,Balance", "9,91", "2,89", "3,86"), "", "does not rise by the amount"),
+        (table("Amount", "9") + "Total,,70\n", "", "the total is $70.00"),
+        (table("Amount,Rack", "9,C", "2,D"), "", "'Rack': 'C' $9.00, 'D' $2.00"),
+        (table("Amount,GPUs,Disks", "9,7,2"), "", "'GPUs' is not read, and adds up to $7.00"),
+        (table("Amount,Currency", "900,usd"), "", "may be cents"),
         (table("Amount", "9", "-2"), "", "Row 3 takes back $2.00, but names no line"),
     ],
 )

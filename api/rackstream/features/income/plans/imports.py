@@ -1,23 +1,34 @@
 """Plans the payments for the lines of an income statement.
 
-The contract would accept the same line twice, so two rules here prevent double payments. Only one
-account may import a cluster's statements, and each payment's transaction nonce is fixed in advance.
+The contract would accept the same line twice, so three rules prevent double payments. Only one
+account may import a cluster's statements. Each payment's nonce is fixed in advance. The nonces at
+which an interrupted import's payments may still wait are used up first.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.plan import Plan, Step
+from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
+from rackstream.chain.signer import MAX_PENDING
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import pack_line
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict
+from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.features.income.statements.lines import Line, describe_days
 from rackstream.features.platform.reader import members_of
-from rackstream.formatting import counted, price
+from rackstream.formatting import CENT, counted, price
 from rackstream.types import Address
+
+_RENT_FACTOR: Final = 3
+"""Income above this multiple of the usual rent, for every hour, is implausible."""
+
+_UNKNOWN_RENT_CENTS: Final = 500
+_MIN_DAYS: Final = 31
 
 
 async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
@@ -32,6 +43,21 @@ async def require_importer(platform: Platform, sender: Address, cluster_id: int)
             " --other-account",
             value=sender,
         )
+
+
+async def doubtful_nonces(platform: Platform, sender: Address, nonce: int) -> range:
+    """Return the nonces from `nonce` on that an interrupted import may have signed.
+
+    A node does not show transactions that wait behind a lost one. A new payment would fill the gap,
+    and could release an old payment of the same line.
+    """
+    signed = {entry.nonce for entry in platform.client.journal.entries(sender)}
+    # Without this machine's record, the only trace of such an import is its unused allowance.
+    allowance = await platform.stablecoin.allowance(sender, platform.waterfall.address)
+    if allowance and nonce - 1 not in signed:
+        signed.add(nonce + MAX_PENDING - 1)
+    last = max(signed, default=nonce)
+    return range(nonce, last + 1) if last > nonce else range(0)
 
 
 async def plan_import(
@@ -57,6 +83,7 @@ async def plan_import(
     first_day = (await platform.cluster(cluster_id)).first_epoch // 24
     if early := sum(line.days.stop <= first_day for line in due):
         terms.append(f"Warning: {early:,} of them are for days before the cluster went live.")
+    terms += await _size_warnings(platform, cluster_id, due)
     payments = (
         waterfall.step(
             "receiveIncome",
@@ -74,7 +101,23 @@ async def plan_import(
     steps = [approval or await _same_approval(platform, sender), *payments]
     if nonce is not None:
         steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
-    return Plan(steps, terms)
+    return Plan(steps, terms, summary=Summary(f"Pay cluster {cluster_id}", total))
+
+
+async def _size_warnings(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:
+    """Warn of a sum far above what the GPUs could earn. A line may be for a whole month."""
+    spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
+    model = find_gpu_model(spec.gpu_model)
+    rent_usd6 = CENT * (model.rent_cents if model else _UNKNOWN_RENT_CENTS)
+    span = max(line.days.stop for line in due) - min(line.days.start for line in due)
+    days = max(span, _MIN_DAYS)
+    usual_usd6 = spec.gpu_count * 24 * days * rent_usd6
+    if sum(due.values()) <= _RENT_FACTOR * usual_usd6:
+        return []
+    return [
+        f"Warning: {counted(spec.gpu_count, 'GPU')} would earn only {price(usual_usd6)} in"
+        f" {days:,} days, at {price(rent_usd6)} for every hour. Check the amounts' unit."
+    ]
 
 
 async def _same_approval(platform: Platform, sender: Address) -> Step:

@@ -1,19 +1,22 @@
 """Finds a statement's paid lines. Each payment on chain has the hash of its line's reference.
 
 A line also counts as paid if it was paid under another reference. That reference may differ in
-letter case, come from another export, or come from the column that release 0.4.0 used.
+letter case, come from another export, or come from the column that release 0.4.0 used. Where one
+of two exports has no references, the same day and amount stop the import.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from unicodedata import normalize
 
+from rackstream.chain.contracts import totals
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.outside_income import line_id, unpack_line
 from rackstream.errors import Conflict
-from rackstream.features.income.statements.lines import Line, describe_days
+from rackstream.features.income.statements.lines import Line, dated, describe_days, stand_in
 from rackstream.formatting import SECONDS_A_DAY, price
 
 
@@ -37,6 +40,7 @@ class Comparison:
         paid_usd6: The amount already paid, summed over all lines.
         changed: A sentence for each paid line that the file now states differently.
         renamed: Maps a line's reference to the other reference under which the line was paid.
+        warnings: A sentence for each due line that may have been paid under another reference.
     """
 
     due: dict[Line, int] = field(default_factory=dict)
@@ -44,24 +48,26 @@ class Comparison:
     paid_usd6: int = 0
     changed: list[str] = field(default_factory=list)
     renamed: dict[str, str] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
 
 
 async def read_payments(
     platform: Platform, cluster_id: int, lines: Sequence[Line]
 ) -> dict[bytes, Paid]:
-    """Read all past payments to a cluster, summed by the hash of their reference (`line_id`)."""
+    """Read all past payments to a cluster, summed by the hash of their reference (`line_id`).
+    Raises MissingEvents."""
     await platform.cluster(cluster_id)
-    dated = {line_id(alias) for line in lines for alias in line.aliases if alias != line.reference}
+    aliases = {
+        line_id(alias) for line in lines for alias in line.aliases if alias != line.reference
+    }
     payments: dict[bytes, Paid] = {}
-    async for event in platform.waterfall.newest_first(
-        ["IncomeReceived"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
-    ):
+    for event in reversed(await totals.income(platform, cluster_id).events()):
         # `income pay --ref` stores the text itself instead of its hash.
         text = event.fields["ref"].rstrip(b"\0").decode(errors="replace")
         key, days = unpack_line(event.fields["ref"]) or (line_id(text), None)
         paid = payments.setdefault(key, Paid())
         paid.usd6, paid.days = paid.usd6 + event.fields["amountUsd6"], days or paid.days
-        if key in dated and paid.on_day is None:
+        if key in aliases and paid.on_day is None:
             at = event.log.time or (await platform.client.block(event.log.block_number)).time
             paid.on_day = at // SECONDS_A_DAY
     return payments
@@ -79,12 +85,14 @@ def compare(
 
     With `top_up`, the difference is due if a paid line's amount has grown. A line whose reference
     is in `new` is never matched with a payment under another reference. Raises Conflict if several
-    lines match the same payment.
+    lines match the same payment, or if a line without a reference may be paid.
     """
 
     def of(reference: str) -> Paid:
         return payments.get(line_id(reference), Paid())
 
+    last_days = {paid.days[-1] for paid in payments.values() if paid.days}
+    lines = [_with_dates(line, payments, last_days, new) for line in lines]
     result = Comparison(renamed=_renamed(lines, payments, new))
     for line in lines:
         reference = result.renamed.get(line.reference, line.reference)
@@ -102,6 +110,9 @@ def compare(
             remedy = " --top-up pays the difference." if paid < line.usd6 else ""
             if may_be_new:
                 remedy = f" If {reference!r} was another line, add --new {line.reference!r}."
+            elif paid_days[-1] not in line.days:
+                other = dated(line.reference, line.days[-1])
+                remedy += f" If this is another payment, add --new {other!r}."
             result.changed.append(
                 f"{line.reference} has changed: {price(paid)} was paid for"
                 f" {describe_days(paid_days)}, and the file says {price(line.usd6)} for"
@@ -114,7 +125,54 @@ def compare(
         for reference, reason in withdrawn.items()
         if reference and reference not in taken and (usd6 := of(reference).usd6)
     ]
+    listed = {line.reference for line in lines} | taken
+    unpaid = [
+        line for line in result.due if line.reference not in new and not of(line.reference).usd6
+    ]
+    result.warnings = _find_twins(unpaid, payments, listed)
     return result
+
+
+def _with_dates(
+    line: Line, payments: Mapping[bytes, Paid], last_days: Collection[int], new: Collection[str]
+) -> Line:
+    """Apply the dated references of a text such as "Rent", which was first paid for other days."""
+    first = payments.get(line_id(line.reference))
+    if first is None or first.days is None or first.days == line.days:
+        return line
+    own = dated(line.reference, line.days[-1])
+    others = (dated(line.reference, day) for day in last_days if day in line.days[:-1])
+    parts = (*line.parts, *others)
+    if first.days[-1] not in line.days and (own in new or line_id(own) in payments):
+        return replace(line, reference=own, parts=parts, aliases=())
+    return replace(line, parts=(*parts, own))
+
+
+def _find_twins(
+    unpaid: Sequence[Line], payments: Mapping[bytes, Paid], listed: Collection[str]
+) -> list[str]:
+    """Warn of lines whose day and amount were paid under a reference that is not `listed` in the
+    file. Raise Conflict instead if the line or that payment had no reference."""
+    explained = set(map(line_id, listed))
+    twins: defaultdict[tuple[int, int], set[bytes]] = defaultdict(set)
+    for key, paid in payments.items():
+        if paid.days and key not in explained:
+            twins[paid.days[-1], paid.usd6].add(key)
+    warnings = []
+    for line in unpaid:
+        same = line.days[-1], line.usd6
+        if same not in twins or line.whole:
+            continue
+        day = describe_days(line.days[-1:])
+        doubt = f"{price(line.usd6)} was paid for {day} under another reference"
+        if not line.has_reference or line_id(stand_in(*same, 1)) in twins[same]:
+            raise Conflict(
+                f"{doubt}. If the file's line is that payment, add --not-income"
+                f" {line.reference!r}; if not, add --new {line.reference!r}",
+                value=line.reference,
+            )
+        warnings.append(f"{line.reference} may be paid twice: {doubt}.")
+    return warnings
 
 
 def _renamed(

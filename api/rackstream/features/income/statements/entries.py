@@ -8,14 +8,16 @@ is not paid income.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from rackstream.errors import TableRefused
+from rackstream.features.income.statements.choices import Choices, Condition, passes
 from rackstream.features.income.statements.formats import (
     ANY_TABLE,
     DEBIT,
+    REQUIRED,
     UNPAID,
     Format,
     Kind,
@@ -38,6 +40,8 @@ _BALANCE: Final = re.compile(r"(opening|closing|beginning|ending) balance|balanc
 _WORD_CHARS: Final = 60
 """Cells with more characters than this are treated as free text."""
 
+_KEPT_CHARS: Final = 200
+
 
 @dataclass
 class Entry:
@@ -46,6 +50,8 @@ class Entry:
     Attributes:
         reason: Why the row is not income.
         total_label: A cell that looks like the label of a total.
+        unread: The start of each cell in the columns that give no amount or date, by heading.
+        conditions: The conditions whose value the row has.
     """
 
     row: int
@@ -55,6 +61,19 @@ class Entry:
     is_negative: bool
     is_dollars: bool
     total_label: str | None
+    unread: dict[str, str]
+    conditions: list[Condition] = field(default_factory=list)
+
+    @property
+    def sign(self) -> int:
+        return -1 if self.is_negative or self.kind is Kind.OUTGOING else 1
+
+
+def without_sign(amount: str) -> tuple[str, bool]:
+    """Remove an amount's sign and dollar symbol. Also return whether it was negative."""
+    text = DOLLAR.sub("", amount).strip()
+    found = _NEGATIVE.fullmatch(text)
+    return (found[1] or found[2], True) if found else (text.removeprefix("+"), False)
 
 
 def require_dollars(text: str, place: str, row: int | None) -> None:
@@ -72,44 +91,100 @@ def undecided(column: str, text: str, row: int, doubt: str) -> TableRefused:
 
 
 def entries(
-    rows: Rows, keys: list[str], form: Format, verdicts: Mapping[str, bool]
+    rows: Rows, keys: list[str], *, used: Collection[str], form: Format, choices: Choices
 ) -> Iterator[Entry]:
-    """Classify all rows except totals and remarks. Raises TableRefused. `verdicts` has the user's
-    choices: it maps a lower-case cell text to whether rows with that text are income."""
-    unread = rows.other_columns()
+    """Classify all rows except remarks. `keys` name each row's cells, of which those in `used`
+    affect the result. Raises TableRefused."""
+    unknown = rows.other_columns()
+    headings = _headings(rows)
+    read = {rows.place(key).index for key in used if key not in ("kind", "direction", "balance")}
+    conditions = _by_column(choices.conditions, headings)
     for row, values in rows:
         cells = dict(zip(keys, map(plain_text, values), strict=True))
+        is_debit = "debit" in used and cells["debit"] and not re.search("[1-9]", cells["amount"])
+        if is_debit:
+            cells["amount"] = f"-{without_sign(cells['debit'])[0]}"
         short = [plain_text(text) for text in rows.fields if len(text) <= _WORD_CHARS]
-        label = next((text for text in short if _TOTAL.fullmatch(words(text))), None)
-        missing = [key for key in ("date", "amount", "reference") if not cells[key]]
-        if (
-            is_total(cells["reference"])
-            or is_total(cells["date"])
-            or label == cells["date"]
-            or (missing and (label or rows.is_summary() or _is_heading(cells)))
-        ):
+        entry = Entry(
+            row=row,
+            cells=cells,
+            kind=Kind.TOTAL,
+            reason="",
+            is_negative=without_sign(cells["amount"])[1] != form.is_reversed,
+            is_dollars=not (DOLLAR.sub("", cells["currency"]) or _OTHER_CURRENCY.search(values[1])),
+            total_label=next((text for text in short if _TOTAL.fullmatch(words(text))), None),
+            unread={
+                name: plain_text(rows.fields[index])[:_KEPT_CHARS]
+                for index, name in headings.items()
+                if index not in read
+            },
+        )
+        if _is_remark(entry, rows):
             rows.left_out["Totals and remarks"] += 1
-            continue
-        is_dollars = not (DOLLAR.sub("", cells["currency"]) or _OTHER_CURRENCY.search(values[1]))
-        is_negative = bool(_NEGATIVE.fullmatch(DOLLAR.sub("", cells["amount"]).strip()))
-        kind, reason = _kind(cells, short, form, verdicts)
-        if kind is Kind.INCOME and is_negative:
-            kind, reason = (
-                Kind.ADJUSTMENT,
-                "negative rows" if form is ANY_TABLE else "payments made",
-            )
-        if kind is Kind.UNKNOWN and form is not ANY_TABLE:
+            if not (entry.total_label or any(map(is_total, short))):
+                continue
+        else:
+            _classify(entry, short, form, choices.verdicts)
+            if is_debit and entry.reason == "negative rows":
+                entry.reason = "debits"
+            for index, own in conditions.items():
+                cell = plain_text(rows.fields[index])
+                entry.conditions += [condition for condition in own if condition.names(cell)]
+                if not passes(cell, own):
+                    entry.kind = Kind.OTHER
+                    entry.reason = f"--where on {shown(headings[index])}"
+        if entry.kind is Kind.UNKNOWN and form is not ANY_TABLE:
             raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
-        if kind is Kind.UNKNOWN and is_negative:
-            kind = Kind.OTHER
-        if kind in (Kind.INCOME, Kind.UNKNOWN):
-            _require_income(cells, missing, row)
-            others = {name: plain_text(rows.fields[index]) for index, name in unread.items()}
-            _check_unread(others, form is ANY_TABLE, "currency" in rows, verdicts, row)
+        if entry.kind in (Kind.INCOME, Kind.UNKNOWN):
+            _require_income(cells, row)
+            others = {name: plain_text(rows.fields[index]) for index, name in unknown.items()}
+            _check_unread(others, form is ANY_TABLE, "currency" in rows, choices.verdicts, row)
         for key in ("amount", "paid", "open", "refunded", "disputed", "fee", "tax"):
-            text = DOLLAR.sub("", cells[key]).strip()
-            cells[key] = (found[1] or found[2]) if (found := _NEGATIVE.fullmatch(text)) else text
-        yield Entry(row, cells, kind, reason, is_negative, is_dollars, label)
+            cells[key], _ = without_sign(cells[key])
+        yield entry
+
+
+def _headings(rows: Rows) -> dict[int, str]:
+    """Name each column uniquely. One with an empty or repeated heading is named by its position."""
+    headings: dict[str, int] = {}
+    for index, name in enumerate(map(plain_text, rows.names)):
+        headings[name if name and name not in headings else f"#{index + 1}"] = index
+    return {index: name for name, index in headings.items()}
+
+
+def _by_column(
+    conditions: Sequence[Condition], headings: Mapping[int, str]
+) -> dict[int, list[Condition]]:
+    indexes = {name.casefold(): index for index, name in headings.items()}
+    found: dict[int, list[Condition]] = {}
+    for condition in conditions:
+        if (index := indexes.get(condition.column.casefold())) is None:
+            listed = shown(", ".join(headings.values()), _KEPT_CHARS)
+            raise TableRefused(f"{condition} names no column of {listed}", value=condition.column)
+        found.setdefault(index, []).append(condition)
+    return found
+
+
+def _is_remark(entry: Entry, rows: Rows) -> bool:
+    """Whether a row is a total, a heading or a note."""
+    cells = entry.cells
+    if (
+        is_total(cells["reference"])
+        or is_total(cells["date"])
+        or entry.total_label == cells["date"]
+    ):
+        return True
+    is_complete = all(cells[key] for key in REQUIRED if key in rows)
+    return not is_complete and bool(entry.total_label or rows.is_summary() or _is_heading(cells))
+
+
+def _classify(entry: Entry, short: list[str], form: Format, verdicts: Mapping[str, bool]) -> None:
+    entry.kind, entry.reason = _kind(entry.cells, short, form, verdicts)
+    if entry.is_negative and entry.kind is Kind.INCOME:
+        entry.kind = Kind.ADJUSTMENT
+        entry.reason = "negative rows" if form is ANY_TABLE else "payments made"
+    if entry.is_negative and entry.kind is Kind.UNKNOWN and form is ANY_TABLE:
+        entry.kind = Kind.OTHER
 
 
 def _is_heading(cells: Mapping[str, str]) -> bool:
@@ -139,8 +214,8 @@ def _kind(
     return kind, reason
 
 
-def _require_income(cells: Mapping[str, str], missing: list[str], row: int) -> None:
-    if missing:
+def _require_income(cells: Mapping[str, str], row: int) -> None:
+    if missing := [key for key in ("date", "amount") if not cells[key]]:
         remedy = f"fill it in, or name another column with --layout {missing[0]}=NAME"
         raise TableRefused(f"the row has no {missing[0]}: {remedy}", row=row)
     if DOLLAR.sub("", cells["currency"]):
@@ -168,6 +243,5 @@ def _check_unread(
         is_unpaid = re.fullmatch(f"{UNPAID}|{DEBIT}", said) and not re.search(
             "card|method|funding|delivery|fulfil|shipping|email", column
         )
-        is_denied = column in ("paid", "captured", "livemode") and said in ("false", "no", "n")
-        if is_unknown_format and (is_unpaid or is_denied):
+        if is_unknown_format and is_unpaid:
             raise undecided(f"column {shown(name)}:", text, row, "may mean that this is no income")

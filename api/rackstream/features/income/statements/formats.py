@@ -17,13 +17,15 @@ from rackstream.tables.columns import Column, name_and_unit
 
 class Kind(Enum):
     """How a row affects the income. An OUTGOING row reduces the income line that it refers to. An
-    ADJUSTMENT adds its signed amount to that line. OTHER is ignored; UNKNOWN stops the import."""
+    ADJUSTMENT adds its signed amount to that line. OTHER is ignored; UNKNOWN stops the import.
+    A TOTAL is only compared with the rows above it."""
 
     INCOME = auto()
     OUTGOING = auto()
     ADJUSTMENT = auto()
     OTHER = auto()
     UNKNOWN = auto()
+    TOTAL = auto()
 
 
 REFERENCES_OF_0_4: Final = (
@@ -33,9 +35,11 @@ REFERENCES_OF_0_4: Final = (
 """The headings under which release 0.4.0 looked for a row's reference. Never change this list."""
 
 REQUIRED: Final = ("date", "amount", "reference")
+CREDITS: Final = "credit|credits|credit amount|deposit|deposits|money in|paid in"
 _NAMES: Final = {
-    "date": "date|invoice date|paid at|created date|created|day|datum|created utc",
-    "amount": "net|amount|amount usd|amount paid|total|usd|betrag",
+    "date": "date|invoice date|paid at|created date|created|day|datum|created utc"
+    "|transaction date|posting date|posted date|post date|booking date|value date",
+    "amount": f"net|amount|amount usd|amount paid|total|usd|betrag|{CREDITS}",
     "reference": REFERENCES_OF_0_4,
     "from": "period start|from|start|start date",
     "until": "period end|until|to|end|end date",
@@ -43,12 +47,14 @@ _NAMES: Final = {
     "status": "status",
     "kind": "type|transaction type|kind|entry type|typ",
     "direction": "credit debit indicator|credit/debit|debit/credit|cr/dr|dr/cr|direction",
-    "paid": "amount paid|paid amount|amount received",
+    "paid": "amount paid|paid amount|amount received|amount captured",
     "open": "open balance|balance due|amount remaining|outstanding",
     "refunded": "amount refunded|refunded|refunded amount|refund amount",
     "disputed": "disputed amount",
     "fee": "fee|fees|processing fee|commission",
     "tax": "tax|sales tax|vat|tax amount|tax total|total tax",
+    "debit": "debit|debits|debit amount|withdrawal|withdrawals|money out|paid out",
+    "balance": "balance|running balance|running bal|saldo",
     "origin": "",
     "source": "",
 }
@@ -98,6 +104,7 @@ class Format:
         names: Overrides of the usual column names; "" marks a column that this format lacks.
         kinds: A regular expression for each `Kind`, tried in order on a row's `kind` column.
         paid: The statuses of rows whose money has arrived.
+        is_reversed: Whether money that arrives has a negative amount.
     """
 
     name: str
@@ -106,6 +113,7 @@ class Format:
     kinds: Mapping[Kind, str] = field(default_factory=dict)
     paid: str = PAID
     is_in_cents: bool = False
+    is_reversed: bool = False
     warning: str | None = None
 
     @property
@@ -180,6 +188,8 @@ FORMATS: Final = (
         "converted amount|converted amount refunded|converted currency",
         _STRIPE_PAYMENTS,
         paid="paid|succeeded|partially refunded",
+        warning="Stripe’s balance reports list these payments under other references. If you have"
+        " imported one for these days, this file pays that money again.",
     ),
     Format(
         "Stripe’s payouts",
@@ -220,6 +230,18 @@ FORMATS: Final = (
         {Kind.INCOME: "sales receipt", **_QUICKBOOKS_KINDS},
     ),
     Format("Mercury’s transactions", "source account|bank description", paid="sent"),
+    Format(
+        "Mercury’s transactions",
+        "bank description|status|note",
+        kinds=ANY_TABLE.kinds,
+        paid=f"sent|{PAID}",
+    ),
+    Format(
+        "Plaid’s transactions",
+        "account id|transaction id|iso currency code|pending",
+        {"currency": "iso currency code"},
+        is_reversed=True,
+    ),
 )
 
 

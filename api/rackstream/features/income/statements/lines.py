@@ -21,6 +21,7 @@ class Line:
         parts: References of smaller lines inside this one. Paying them pays part of this line.
         whole: The reference of another line that includes this one.
         aliases: Other references that an earlier payment of this line may have used.
+        has_reference: False if the file has none, so that `reference` is a `stand_in`.
     """
 
     reference: str
@@ -29,6 +30,7 @@ class Line:
     parts: tuple[str, ...] = ()
     whole: str | None = None
     aliases: tuple[str, ...] = field(default=(), compare=False)
+    has_reference: bool = True
 
 
 @dataclass
@@ -62,3 +64,19 @@ class Summary:
 def describe_days(days: range) -> str:
     first, last = (EPOCH + timedelta(days=day) for day in (days[0], days[-1]))
     return str(first) if first == last else f"{first} to {last}"
+
+
+def stand_in(day: int, usd6: int, number: int) -> str:
+    """Make the reference of a day's `number`th row that has this amount and no reference.
+
+    Descriptions differ between exports, so they are left out. The result identifies lines that are
+    already paid, so this function must never change.
+    """
+    dollars, millionths = divmod(usd6, 10**6)
+    decimals = f"{millionths:06}".rstrip("0").ljust(2, "0")
+    return f"{EPOCH + timedelta(days=day)}/{dollars}.{decimals}/{number}"
+
+
+def dated(reference: str, day: int) -> str:
+    """Make the reference of a line whose text an earlier line has used. It must never change."""
+    return f"{reference}@{EPOCH + timedelta(days=day)}"

@@ -4,76 +4,80 @@
    is the sum of the rows above.
 2. An income row counts as the amount that the customer has paid, less tax, fees and refunds.
 3. A refund or other outgoing row is deducted only from the income line that it refers to.
+4. `reconciliation.py` compares the result with the rest of the file.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Final
 
 from rackstream.domain.revenue.outside_income import MAX_DAY
 from rackstream.errors import InvalidInput, Malformed, TableRefused
+from rackstream.features.income.statements.balance import Balance, find_balance
+from rackstream.features.income.statements.choices import Choices
 from rackstream.features.income.statements.entries import (
     Entry,
     entries,
     require_dollars,
     undecided,
+    without_sign,
 )
 from rackstream.features.income.statements.formats import (
     ANY_TABLE,
+    CREDITS,
     REFERENCES_OF_0_4,
     UNPAID,
     Format,
     Kind,
     words,
 )
-from rackstream.features.income.statements.lines import EPOCH, Line, Summary
+from rackstream.features.income.statements.lines import EPOCH, Line, Summary, stand_in
+from rackstream.features.income.statements.reconciliation import Reconciliation
 from rackstream.formatting import counted, price
 from rackstream.tables.columns import Column
 from rackstream.tables.header import bad_cell, shown
 from rackstream.tables.layout import Layout
 from rackstream.tables.numbers import decimal_mark, is_placeholder, is_rounded, parse_amounts
-from rackstream.tables.rows import Rows
+from rackstream.tables.rows import Rows, is_total
 from rackstream.tables.times import parse_days
 
 _DEDUCTIONS: Final = {"refunded": "refunds", "disputed": "disputes", "fee": "fees"}
-_MONEY: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpaid|amount due)\b")
-"""Matches the headings of columns that may hold a deduction, such as a fee or tax."""
+_STRIPE_ID: Final = re.compile(r"(pi|ch|py|in|txn|po|cs)_\w+")
+_MENTION: Final = re.compile(r"\w[\w/-]+\w")
+"""Matches the words of a memo that may be a reference. Shorter ones would match by chance."""
 
 _REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IGNORECASE)
 """Matches outgoing rows that may be refunds. Other outgoing rows are debits or general fees."""
 
 
-@dataclass(frozen=True)
-class Choices:
-    """The user's settings for facts that a table leaves open.
-
-    Attributes:
-        days: The number of days covered by a row that states no period. They end on the row's date.
-        verdicts: Maps a cell's text, in lower case, to whether rows with that text count as income.
-        adds_instalments: Whether to add up rows that have the same reference.
-    """
-
-    days: int = 1
-    verdicts: Mapping[str, bool] = field(default_factory=dict)
-    adds_instalments: bool = False
-
-
-NO_CHOICES: Final = Choices()
-
-
 class TableReader:
     """Converts one table's rows into income lines. Use it only once. Raises InvalidInput."""
 
-    def __init__(self, text: Iterable[str], form: Format, layout: Layout, choices: Choices) -> None:
+    def __init__(
+        self,
+        text: Iterable[str],
+        form: Format,
+        layout: Layout,
+        choices: Choices,
+        *,
+        required: Collection[str],
+    ) -> None:
         former = Column("former", tuple(REFERENCES_OF_0_4.split("|")), is_required=False)
-        columns = [*form.columns, former]
+        columns = [
+            replace(column, is_required=column.key in required)
+            for column in (*form.columns, former)
+        ]
         self._rows = rows = Rows(text, columns, layout)
         self._keys = [column.key for column in columns]
-        self._form, self._choices = form, choices
+        self._form = form
+        self._choices = choices
+        self._balance: Balance | None = None
+        self._paid: dict[int, int] = {}
         self._used = [key for key in self._keys if key in rows and self._is_used(key)]
         self.summary = Summary(form.name, {key: rows.place(key).name for key in self._used})
         self.summary.warnings += [form.warning] if form.warning else []
@@ -90,10 +94,13 @@ class TableReader:
         """Whether a column affects the result. A column of unpaid balances, fees or tax is ignored
         if the amount column is already net of it."""
         rows, amount = self._rows, self._rows.place("amount")
+        if key == "debit":
+            is_credit = amount.is_named(CREDITS.split("|"))
+            return is_credit or key in rows.layout.columns
         if key not in ("paid", "open", "fee", "tax") or key in rows.layout.columns:
             return key != "former"
         if key in ("paid", "open"):
-            return not re.search("paid|received", words(amount.name))
+            return not re.search("paid|received|captured", words(amount.name))
         if "amount" in rows.layout.columns or self._form is not ANY_TABLE:
             return "amount" not in rows.layout.columns
         if key == "tax":
@@ -103,9 +110,17 @@ class TableReader:
         )
 
     def lines(self, today: int) -> list[Line]:
-        found = self._entries()
-        amounts = self._amounts("amount", found)
-        found = self._without_totals(found, amounts)
+        rows = self._rows
+        every = list(
+            entries(rows, self._keys, used=self._used, form=self._form, choices=self._choices)
+        )
+        amounts = self._amounts("amount", every)
+        found = self._without_totals(every, amounts)
+        numbers = self._numbers(found)
+        if rows.layout.columns.get("balance") != "-":
+            self._balance = find_balance(
+                found, amounts, numbers, self.summary.columns.get("balance")
+            )
         self._require_known_kinds(found)
         income = [entry for entry in found if entry.kind is Kind.INCOME]
         self._require_unit(income)
@@ -122,59 +137,70 @@ class TableReader:
         for line in lines:
             del self.summary.withdrawn[line.reference]
         self.summary.notes += self._rows.notes()
+        met = {condition for entry in found for condition in entry.conditions}
+        for condition in self._choices.conditions:
+            if condition not in met:
+                self.summary.warnings.append(f"No row has the value of {condition}.")
+        Reconciliation(
+            found=every,
+            amounts=amounts,
+            paid=self._paid_by_row(income, lines),
+            numbers=numbers,
+            balance=self._balance,
+            layout=rows.layout,
+            choices=self._choices,
+            summary=self.summary,
+        ).check()
         return lines
 
-    def _entries(self) -> list[Entry]:
-        """Classify the rows, and record any unused columns that may contain relevant amounts."""
-        rows, found, unused = self._rows, [], dict[str, None]()
-        names = rows.other_columns() if self._form is ANY_TABLE else {}
-        if "amount" in rows.layout.columns or not rows.place("amount").is_named(["net"]):
-            keys = (key for key in ("fee", "tax") if key in rows and key not in self._used)
-            names |= {rows.place(key).index: rows.place(key).name for key in keys}
-        money = {index: name for index, name in names.items() if _MONEY.search(words(name))}
-        self._ids = {
-            index: name
-            for index, name in names.items()
-            if re.search(r"\b(id|number|no|num)$", words(name))
-        }
-        self._other_ids: dict[int, list[str]] = {}
-        for entry in entries(rows, self._keys, self._form, self._choices.verdicts):
-            found.append(entry)
-            self._other_ids[entry.row] = [rows.fields[index][:100] for index in self._ids]
-            for index, name in money.items() if entry.kind is Kind.INCOME else ():
-                if re.fullmatch(r"\W*[\d.,]*[1-9][\d.,]*\W*", rows.fields[index][:30]):
-                    unused[name] = None
-        for name in unused:
-            remedy = rows.layout.remedy(*(f"{key}={name}" for key in ("fee", "tax", "refunded")))
-            self.summary.warnings.append(
-                f"Column {shown(name)} is not deducted. If the amounts include it, {remedy}."
-            )
-        return found
+    def _paid_by_row(self, income: Sequence[Entry], lines: Sequence[Line]) -> dict[int, int]:
+        """Divide each line among its rows. A refund lowers the last of several instalments."""
+        left = Counter({line.reference: line.usd6 for line in lines})
+        paid = {}
+        for entry in income:
+            reference = _spelled(entry.cells["reference"])
+            if usd6 := min(self._paid.get(entry.row, 0), left[reference]):
+                paid[entry.row] = usd6
+                left[reference] -= usd6
+        return paid
+
+    def _parsed(self, cells: Sequence[tuple[int, str]], key: str) -> dict[int, int]:
+        layout = self._rows.layout
+        # A program wrote this export, so its decimal commas are not typing errors.
+        if self._form is not ANY_TABLE and {decimal_mark(text) for _, text in cells} == {","}:
+            layout = replace(layout, decimal_mark=",")
+        amounts = parse_amounts(cells, key, self._rows.separator, layout)
+        return {row: n // self._divisor for (row, _), n in zip(cells, amounts, strict=True)}
+
+    def _numbers(self, found: Sequence[Entry]) -> dict[str, dict[int, int]]:
+        """Parse each unread column that holds only amounts, with their signs, by row number."""
+        numbers = {}
+        for name in found[0].unread if found else ():
+            filled = (entry for entry in found if not is_placeholder(entry.unread[name]))
+            cells = {entry.row: without_sign(entry.unread[name]) for entry in filled}
+            with suppress(InvalidInput):
+                values = self._parsed([(row, text) for row, (text, _) in cells.items()], name)
+                numbers[name] = {row: -n if cells[row][1] else n for row, n in values.items()}
+        return numbers
 
     def _amounts(self, key: str, found: Sequence[Entry]) -> dict[int, int]:
         """Parse a money column into amounts by row number. Ignored rows may have invalid cells."""
-
-        def parsed(cells: list[tuple[int, str]]) -> dict[int, int]:
-            layout, marks = self._rows.layout, {decimal_mark(text) for _, text in cells}
-            # A program wrote this export, so its decimal commas are not typing errors.
-            if self._form is not ANY_TABLE and marks == {","}:
-                layout = replace(layout, decimal_mark=",")
-            amounts = parse_amounts(cells, key, self._rows.separator, layout)
-            return {row: n // self._divisor for (row, _), n in zip(cells, amounts, strict=True)}
-
+        ignored = (Kind.OTHER, Kind.TOTAL)
         filled = [
             e for e in found if key in self._used and e.cells[key].strip("-–") and e.is_dollars
         ]
         try:
-            amounts = parsed([(e.row, e.cells[key]) for e in filled if e.kind is not Kind.OTHER])
+            amounts = self._parsed(
+                [(e.row, e.cells[key]) for e in filled if e.kind not in ignored], key
+            )
         except Malformed as error:
             if key == "amount":
                 raise
             remedy = self._rows.layout.remedy(f"{key}=-")
             raise TableRefused(f"{error.message}. To ignore the column, {remedy}") from None
-        for entry in (entry for entry in filled if entry.kind is Kind.OTHER):
+        for entry in (entry for entry in filled if entry.kind in ignored):
             with suppress(InvalidInput):
-                amounts |= parsed([(entry.row, entry.cells[key])])
+                amounts |= self._parsed([(entry.row, entry.cells[key])], key)
         return amounts
 
     def _without_totals(self, found: Sequence[Entry], amounts: Mapping[int, int]) -> list[Entry]:
@@ -184,24 +210,33 @@ class TableReader:
         signed = [0]
         start = 0
         for entry in found:
+            if entry.kind is Kind.TOTAL:
+                continue
             label, usd6 = entry.total_label, amounts.get(entry.row, 0)
             if (
                 label
                 and entry.kind is Kind.INCOME
                 and label.casefold() not in self._choices.verdicts
             ):
-                is_reference = label == entry.cells["reference"]
+                is_bare = is_total(label) and not entry.cells["reference"]
+                is_reference = label == entry.cells["reference"] or is_bare
                 is_sum = usd6 in (signed[-1], signed[-1] - signed[start])
                 if is_sum and (is_reference or len(kept) > 1):
                     self._rows.left_out["Totals and remarks"] += 1
+                    entry.kind = Kind.TOTAL
                     start = len(kept)
                     continue
                 if is_reference:
                     doubt = "looks like a total, but is not the sum of the rows above"
                     raise undecided("reference", label, entry.row, doubt)
+            is_unnamed = entry.kind is Kind.INCOME and not entry.cells["reference"]
+            if is_unnamed and len(kept) > 1 and usd6 == signed[-1]:
+                doubt = "has no reference, and is the sum of the rows above"
+                if kept[-1].cells["reference"] and not any(entry.unread.values()):
+                    raise TableRefused(f"the row {doubt}: delete or name it", row=entry.row)
+                self.summary.warnings.append(f"Row {entry.row} {doubt}. It may be a total.")
             kept.append(entry)
-            is_out = entry.is_negative or entry.kind is Kind.OUTGOING
-            signed.append(signed[-1] + (-usd6 if is_out else usd6))
+            signed.append(signed[-1] + entry.sign * usd6)
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
@@ -224,21 +259,20 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Raise TableRefused if the amounts may be cents. That is likely if every row has an
-        integer amount, a Unix time and the currency "usd"."""
+        """Warn if the amounts may be cents: whole numbers in "usd", as Stripe's API writes them.
+        Raise TableRefused if the rows also have that API's times or ids."""
         place = self._rows.place("amount")
-        if (
-            self._divisor == 1
-            and not place.unit
-            and income
-            and all(
-                entry.cells["currency"] == "usd"
-                and re.fullmatch(r"\d+ \d{10}", f"{entry.cells['amount']} {entry.cells['date']}")
-                for entry in income
-            )
-        ):
-            units = (place.setting("amount", unit) for unit in ("cents", "USD"))
-            raise TableRefused(f"the amounts may be cents: {self._rows.layout.remedy(*units)}")
+        cells = [entry.cells for entry in income]
+        are_whole = all(row["currency"] == "usd" and row["amount"].isdigit() for row in cells)
+        if self._divisor != 1 or place.unit or not (cells and are_whole):
+            return
+        units = (place.setting("amount", unit) for unit in ("cents", "USD"))
+        doubt = f"amounts may be cents: {self._rows.layout.remedy(*units)}"
+        has_times = all(re.fullmatch(r"\d{10}", row["date"]) for row in cells)
+        has_ids = all(_STRIPE_ID.fullmatch(row["reference"]) for row in cells)
+        if has_times or (has_ids and self._form is ANY_TABLE and place.name.islower()):
+            raise TableRefused(f"the {doubt}")
+        self.summary.warnings.append(f"The {doubt}.")
 
     def _income(
         self, income: Sequence[Entry], amounts: Mapping[int, int], today: int
@@ -247,13 +281,21 @@ class TableReader:
         left_out, periods = self.summary.left_out, self._periods(income, today)
         parts = {key: self._amounts(key, income) for key in ("paid", "open", "tax", *_DEDUCTIONS)}
         lines: dict[str, Line] = {}
-        seen: dict[tuple[str, range, int], int] = {}
+        seen: dict[tuple[str, range, int], Entry] = {}
+        unnamed: Counter[tuple[int, int]] = Counter()
         for entry in income:
-            row, reference = entry.row, _reference(entry.cells["reference"], entry.row)
+            row = entry.row
             usd6 = whole = amounts.get(row, 0)
-            first = seen.setdefault((reference.casefold(), periods[row], whole), row)
-            if first != row:
-                self._require_same(first, row, reference)
+            if not (has_reference := bool(entry.cells["reference"])):
+                same = periods[row][-1], whole
+                unnamed[same] += 1
+                entry.cells["reference"] = stand_in(*same, unnamed[same])
+            reference = _reference(entry.cells["reference"], row)
+            if not has_reference and self._choices.verdicts.get(reference) is False:
+                left_out[f"rows with {shown(reference)}"] += whole
+                continue
+            first = seen.setdefault((reference.casefold(), periods[row], whole), entry)
+            if first is not entry and self._is_repeat(first, entry):
                 left_out["rows that repeat an earlier one"] += whole
                 continue
             unpaid = whole - parts["paid"].get(row, 0) if parts["paid"] else 0
@@ -266,19 +308,51 @@ class TableReader:
             for reason, part in deductions.items():
                 left_out[reason] += min(part, usd6)
                 usd6 -= min(part, usd6)
-            aliases = tuple(_spelled(entry.cells[key]) for key in ("former", "source"))
-            line = Line(reference, periods[row], usd6, aliases=tuple(filter(None, aliases)))
+            self._paid[row] = usd6
+            line = Line(
+                reference,
+                periods[row],
+                usd6,
+                aliases=_aliases(entry, has_reference),
+                has_reference=has_reference,
+            )
             lines[reference] = (
                 self._joined(lines[reference], line, row) if reference in lines else line
             )
+        if unnamed:
+            self.summary.notes.append(
+                f"Rows without a reference, known by day and amount: {unnamed.total():,}."
+            )
         return list(lines.values())
 
-    def _require_same(self, first: int, row: int, reference: str) -> None:
-        ids = zip(self._ids.values(), self._other_ids[first], self._other_ids[row], strict=True)
-        if name := next((name for name, before, now in ids if before != now), None):
-            remedy = self._rows.layout.remedy(f"reference={name}")
-            rule = f"is also in row {first}, which has another {shown(name)}: {remedy}"
-            raise bad_cell("reference", reference, row, rule)
+    def _is_repeat(self, first: Entry, entry: Entry) -> bool:
+        """Whether a row lists an earlier one again, whose reference, days and amount it has."""
+        remedy = self._rows.layout.remedy
+        reference = entry.cells["reference"]
+        different = [name for name, text in entry.unread.items() if text != first.unread[name]]
+        balance = self._balance
+        if (
+            balance
+            and balance.name in different
+            and balance.explained.keys() & {first.row, entry.row}
+        ):
+            if self._choices.adds_instalments:
+                return False
+            rule = f"is also in row {first.row}, and the balance counts both: add --instalments"
+            raise bad_cell("reference", reference, entry.row, rule)
+        for name in different if self._form is ANY_TABLE else ():
+            if re.search(r"\b(id|number|no|num)$", words(name)):
+                rule = f"is also in row {first.row}, which has another {shown(name)}"
+                raise bad_cell(
+                    "reference", reference, entry.row, f"{rule}: {remedy(f'reference={name}')}"
+                )
+        # An export of invoices repeats an invoice's total in each of its items.
+        if different and not self._rows.place("amount").is_named(["total"]):
+            self.summary.warnings.append(
+                f"Row {entry.row} is left out as a repeat of row {first.row}, but has another"
+                f" {shown(different[0])}. If both are income, give them different references."
+            )
+        return True
 
     def _joined(self, earlier: Line, line: Line, row: int) -> Line:
         if not self._choices.adds_instalments:
@@ -326,13 +400,18 @@ class TableReader:
         seen = set()
         for entry in sorted(changes, key=lambda entry: not entry.is_negative):
             cells, usd6 = entry.cells, amounts.get(entry.row, 0)
-            is_out = entry.is_negative or entry.kind is Kind.OUTGOING
+            is_out = entry.sign < 0
             line = named.get(_spelled(cells["origin"] or cells["reference"]))
-            if (key := (cells["reference"], cells["date"], cells["kind"], usd6)) in seen:
+            if (key := (cells["reference"], cells["date"], cells["kind"], usd6)) in seen and cells[
+                "reference"
+            ]:
                 continue
             seen.add(key)
+            if line is None and is_out and (line := _mentioned(entry, named)):
+                self.summary.notes.append(f"Row {entry.row} names {line.reference}, and lowers it.")
             if line is not None:
-                named.setdefault(_spelled(cells["reference"]), line)
+                if cells["reference"]:
+                    named.setdefault(_spelled(cells["reference"]), line)
                 taken[line] += usd6 if is_out else -usd6
             elif is_out and usd6 and _REFUND.search(entry.reason):
                 self.summary.warnings.append(
@@ -343,6 +422,25 @@ class TableReader:
         taken = {line: min(max(usd6, 0), line.usd6) for line, usd6 in taken.items()}
         self.summary.left_out["refunds"] += sum(taken.values())
         return [replace(line, usd6=line.usd6 - usd6) for line, usd6 in taken.items()]
+
+
+def _aliases(entry: Entry, has_reference: bool) -> tuple[str, ...]:
+    """List the cells under which an earlier import may have paid a row. If the row has no
+    reference, that import's layout may have named any column."""
+    texts = [entry.cells["former"], entry.cells["source"]]
+    if not has_reference:
+        readable = filter(str.isprintable, entry.unread.values())
+        texts += [text for text in readable if _MENTION.search(text) and not decimal_mark(text)]
+    return tuple(map(_spelled, filter(None, texts)))
+
+
+def _mentioned(entry: Entry, named: Mapping[str, Line]) -> Line | None:
+    """Find the line that the memo of a credit note or refund names, if it names exactly one."""
+    memo = " ".join(text for text in entry.unread.values() if not decimal_mark(text))
+    if not re.search(r"refund|chargeback|credit (note|memo)|write off", words(memo)):
+        return None
+    lines = {named.get(_spelled(word)) for word in _MENTION.findall(memo)} - {None}
+    return lines.pop() if len(lines) == 1 else None
 
 
 def _reference(text: str, row: int) -> str:

@@ -109,9 +109,21 @@ def _earnings(entries: Sequence[Mapping[str, Any]], key: str) -> dict[int, int]:
     """Sum each entry's earnings in micro-dollars, by the entry's `key`. Raises ValueError."""
     sums = {}
     for entry in entries:
-        # `sla_earn`, which is negative after a penalty, is in newer files only.
-        parts = {*_PARTS, *(name for name in entry if str(name).endswith("_earn"))}
-        sums[int(entry[key])] = floor(sum(Decimal(entry[name] or 0) for name in parts) * UNIT)
+        sums[int(entry[key])] = _earned_usd6(entry)
     if len(sums) < len(entries) or min([0, *sums]) < 0:
         raise ValueError(f"a {key} is repeated or negative")
     return {number: usd6 for number, usd6 in sorted(sums.items()) if usd6}
+
+
+def _earned_usd6(entry: Mapping[str, Any]) -> int:
+    """Add up an entry's kinds of earnings. One that is the sum of all others is their total."""
+    # `sla_earn`, which is negative after a penalty, is in newer files only.
+    names = {*_PARTS, *(name for name in entry if str(name).endswith("_earn"))}
+    parts = {name: Decimal(entry[name] or 0) * UNIT for name in names}
+    for name in sorted(names - {*_PARTS, "sla_earn"}):
+        others = sum(parts.values()) - parts[name]
+        if abs(parts[name] - others) <= CENT:
+            return floor(others)
+        if re.search("total|net|sum", name):
+            raise TableRefused(f"{name} {entry[name]} is not the sum of the other earnings")
+    return floor(sum(parts.values()))

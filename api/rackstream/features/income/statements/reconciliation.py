@@ -1,0 +1,287 @@
+"""Compares a table's income with everything else that the table says, as a bookkeeper would.
+
+If the file contradicts the sum, the import stops, and names the option that settles the matter. If
+there is only doubt, it warns. Balances, totals, groups and transfers are found by arithmetic, so
+they need no known words.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from rackstream.errors import TableRefused
+from rackstream.features.income.statements.balance import Balance
+from rackstream.features.income.statements.choices import Choices, Condition
+from rackstream.features.income.statements.entries import Entry
+from rackstream.features.income.statements.formats import ANY_TABLE, PAID, Kind, words
+from rackstream.features.income.statements.lines import Summary
+from rackstream.formatting import CENT, counted, price
+from rackstream.tables.header import shown
+from rackstream.tables.layout import Layout
+
+MAX_GROUPS: Final = 8
+
+_DATE: Final = re.compile(r"(\d{1,4}[-/.]\d\d?[-/.]\d{1,4}|\d\d?:\d\d).*|\d{10}|")
+_DECIMALS: Final = re.compile(r"\d[.,]\d")
+_NO_MONEY: Final = re.compile(r"\b(id|number|no|num|qty|quantity|zip|code|year|month|last4)$")
+_NET: Final = re.compile(r"(amount |total )?(net(to)?|payout)( ?(amount|total|payout|betrag|usd))*")
+_DEDUCTION: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|unpaid|amount due)\b")
+_DENIAL: Final = re.compile(
+    r"(paid|captured|livemode)=(false|no|n|0)|pending=true|mode=test|category=expenses"
+    r"|.*=(internal transfer|transfer between your .*accounts)"
+)
+"""Matches "column=cell" where the export itself says that no customer's money arrived."""
+
+
+@dataclass(kw_only=True)
+class Reconciliation:
+    """The figures of one table, by row. `check` adds notes and warnings to `summary`.
+
+    Attributes:
+        found: All rows, including totals.
+        amounts: Each row's amount, without its sign.
+        paid: What each row adds to the income, if anything.
+        numbers: The unread columns that hold only numbers.
+    """
+
+    found: Sequence[Entry]
+    amounts: Mapping[int, int]
+    paid: Mapping[int, int]
+    numbers: Mapping[str, Mapping[int, int]]
+    balance: Balance | None
+    layout: Layout
+    choices: Choices
+    summary: Summary
+
+    def check(self) -> None:
+        """Raise TableRefused if the file contradicts the sum."""
+        if not self.paid:
+            return
+        if self.balance is not None:
+            self._compare_balance(self.balance)
+        self._compare_totals()
+        self._find_transfers()
+        for name in self.numbers:
+            self._show_money(name)
+        for name, sums in self._groups.items():
+            self._require_income(name, sums)
+        self._show_groups()
+
+    @cached_property
+    def _paid_rows(self) -> list[Entry]:
+        return [entry for entry in self.found if entry.row in self.paid]
+
+    @cached_property
+    def _groups(self) -> dict[str, Counter[str]]:
+        """The income by value, for each unread column that holds neither dates nor money."""
+        groups: dict[str, Counter[str]] = {}
+        for entry in self._paid_rows:
+            for name, text in entry.unread.items():
+                groups.setdefault(name, Counter())[text] += self.paid[entry.row]
+        for name, sums in list(groups.items()):
+            is_dated = all(map(_DATE.fullmatch, sums))
+            if is_dated and "" in sums and len(sums) > 1:
+                # An empty "Paid on" can mean unpaid.
+                groups[name] = Counter({"a date": sums.total() - sums[""], "": sums[""]})
+            elif is_dated or (name in self.numbers and any(map(_DECIMALS.search, sums))):
+                del groups[name]
+        return groups
+
+    def _is_confirmed(self, name: str, text: str) -> bool:
+        """Whether the user has said that rows with this cell are income."""
+        return self.choices.verdicts.get(text.casefold()) or any(
+            condition.keeps and condition.column.casefold() == name.casefold()
+            for condition in self.choices.conditions
+        )
+
+    # -- independent sums -------------------------------------------------------------------------
+
+    def _compare_balance(self, balance: Balance) -> None:
+        column = f"the balance in column {shown(balance.name)}"
+        falling = [e for e in self._paid_rows if balance.explained.get(e.row, 0) < 0]
+        # In a customer's account, the balance falls with every payment.
+        rising = [e for e in self._paid_rows if balance.explained.get(e.row, 0) > 0]
+        if balance.is_running and falling and rising:
+            raise TableRefused(
+                f"{column} falls by {price(self.amounts[falling[0].row])}, but the row would be"
+                f" paid as income: {self._how_to_drop(falling, rising)}. If the column is no"
+                f" running balance, {self.layout.remedy('balance=-')}",
+                row=falling[0].row,
+            )
+        compared = [row for row in self.paid if row in balance.changes]
+        if different := [row for row in compared if balance.changes[row] != self.amounts[row]]:
+            self.summary.warnings.append(
+                f"In {counted(len(different), 'row')}, {column} does not rise by the amount, first"
+                f" in row {different[0]}. Rows may be missing, or these may be no income."
+            )
+        elif compared:
+            self.summary.notes.append(f"In {counted(len(compared), 'paid row')}, {column} agrees.")
+
+    def _how_to_drop(self, rows: Sequence[Entry], rising: Sequence[Entry]) -> str:
+        """Suggest each condition that leaves out these rows, and none that raises the balance."""
+        shared = set.intersection(*(set(entry.unread.items()) for entry in rows))
+        for entry in rising:
+            shared -= entry.unread.items()
+        conditions = [
+            str(Condition(name, text, keeps=False))
+            for name, text in sorted(shared)
+            if name in self._groups
+        ]
+        return f"add {' or '.join(conditions) or '--where COLUMN!=VALUE'}"
+
+    def _compare_totals(self) -> None:
+        """Compare each total with the rows since the last total, and with all rows above it."""
+        whole: Counter[str] = Counter()
+        section: Counter[str] = Counter()
+        agreeing = 0
+        for entry in self.found:
+            usd6 = self.amounts.get(entry.row, 0)
+            if entry.kind is not Kind.TOTAL:
+                # A total may be net of outgoing rows, and may omit unpaid ones.
+                sums = {
+                    "net": entry.sign * usd6,
+                    "incoming": max(entry.sign * usd6, 0),
+                    "paid": usd6 if entry.row in self.paid else 0,
+                }
+                whole.update(sums)
+                section.update(sums)
+            elif entry.row in self.amounts and whole:
+                if entry.sign * usd6 in (*whole.values(), *section.values()):
+                    agreeing += 1
+                else:
+                    self._explain_total(entry, whole["net"])
+                section = Counter()
+        if agreeing:
+            self.summary.notes.append(f"The rows agree with {counted(agreeing, 'total')}.")
+
+    def _explain_total(self, total: Entry, rows_usd6: int) -> None:
+        """Refuse the file if its last total omits or subtracts one group of paid rows."""
+        stated = total.sign * self.amounts[total.row]
+        amounts = (f"{'-' * (usd6 < 0)}{price(abs(usd6))}" for usd6 in (stated, rows_usd6))
+        fault = "the total is {}, but the rows above add up to {}".format(*amounts)
+        explanations = [
+            Condition(name, text, keeps=False)
+            for name, sums in self._open_groups()
+            for text, usd6 in sums.items()
+            if rows_usd6 - stated in (usd6, 2 * usd6) and not self._is_confirmed(name, text)
+        ]
+        if explanations and total is self.found[-1]:
+            raise TableRefused(
+                f"{fault}: add {' or '.join(map(str, explanations))}, or correct the total",
+                row=total.row,
+            )
+        self.summary.warnings.append(f"In row {total.row}, {fault}.")
+
+    def _find_transfers(self) -> None:
+        """Find money that arrives and leaves on one day, as between one's own accounts."""
+        outgoing = {
+            (entry.cells["date"][:10], self.amounts.get(entry.row)): entry
+            for entry in self.found
+            if entry.is_negative and entry.kind is Kind.ADJUSTMENT and not entry.cells["origin"]
+        }
+        for entry in self._paid_rows:
+            other = outgoing.get((entry.cells["date"][:10], self.amounts[entry.row]))
+            if other is None:
+                continue
+            pairs = {(text, other.unread[name]): name for name, text in entry.unread.items()}
+            # Each row names the other's account.
+            swapped = [
+                (name, own)
+                for (own, theirs), name in pairs.items()
+                if own and theirs and own != theirs and (theirs, own) in pairs
+            ]
+            if swapped and not any(self._is_confirmed(*cell) for cell in swapped):
+                reason = f"marks a transfer: row {other.row} is the other side of row {entry.row}"
+                raise _contradiction(*swapped[0], reason)
+            self.summary.warnings.append(
+                f"Row {entry.row} may be a transfer between your accounts: the same amount leaves"
+                f" in row {other.row}."
+            )
+
+    # -- unread columns ---------------------------------------------------------------------------
+
+    def _show_money(self, name: str) -> None:
+        values = self.numbers[name]
+        is_balance = self.balance is not None and self.balance.name == name
+        is_dated = all(_DATE.fullmatch(entry.unread[name]) for entry in self._paid_rows)
+        usd6 = sum(abs(values.get(row, 0)) for row in self.paid)
+        if not usd6 or is_balance or is_dated or _NO_MONEY.search(words(name)):
+            return
+        amount = self.summary.columns["amount"]
+        is_less = usd6 + CENT * len(self.paid) < sum(self.paid.values())
+        is_net = _NET.fullmatch(words(amount))
+        is_chosen = is_net or "amount" in self.layout.columns
+        if is_less and _NET.fullmatch(words(name)) and not is_chosen:
+            raise TableRefused(
+                f"column {shown(name)} adds up to only {price(usd6)}. To say which amount you"
+                f" received, {self.layout.remedy(f'amount={name}', f'amount={amount}')}"
+            )
+        total = f"adds up to {price(usd6)} in the paid rows"
+        if _DEDUCTION.search(words(name)) and not is_net:
+            remedy = self.layout.remedy(*(f"{key}={name}" for key in ("fee", "tax", "refunded")))
+            self.summary.warnings.append(
+                f"Column {shown(name)} is not deducted, and {total}. If the amounts include it,"
+                f" {remedy}."
+            )
+        else:
+            sentences = self.summary.warnings if is_less and not is_net else self.summary.notes
+            sentences.append(f"Column {shown(name)} is not read, and {total}.")
+
+    def _require_income(self, name: str, sums: Counter[str]) -> None:
+        """Refuse a group whose own column says that it is no income."""
+        column = words(name)
+        has_paid_part = self.summary.columns.keys() & {"paid", "open"}
+        is_status = re.fullmatch("((payment|invoice) )?(status|state)|payment|paid", column)
+        marks_paid = is_status and not has_paid_part and "paid" in map(words, sums)
+        # A heading such as "D/C" or "In/Out" lists its own values.
+        sides = [words(side) for side in name.split("/")] if "/" in name else []
+        outgoing = [side for side in sides if ANY_TABLE.kind_of(side) is Kind.OUTGOING]
+        for text in sums:
+            said = words(text)
+            if not said or self._is_confirmed(name, text):
+                continue
+            if marks_paid and not re.match(rf"({PAID})\b", said):
+                raise _contradiction(name, text, "is not the status of the paid rows")
+            if any(side.startswith(said) or said.startswith(side) for side in outgoing):
+                raise _contradiction(name, text, "marks outgoing money")
+            if _DENIAL.fullmatch(f"{column}={said}"):
+                raise _contradiction(name, text, "marks rows that are no income")
+
+    def _open_groups(self) -> Iterator[tuple[str, Counter[str]]]:
+        """Yield the columns that split the paid rows into a few groups, the fewest first."""
+        for name, sums in sorted(self._groups.items(), key=lambda group: len(group[1])):
+            is_settled = all(self._is_confirmed(name, text) for text in sums)
+            if 1 < len(sums) <= MAX_GROUPS and not is_settled:
+                yield name, sums
+
+    def _show_groups(self) -> None:
+        same = [
+            f"{shown(name)} is {shown(min(sums))}"
+            for name, sums in self._groups.items()
+            if len(sums) == 1
+        ]
+        if same:
+            self.summary.notes.append(f"In every paid row, {', '.join(same)}.")
+        splits = [
+            f"\n  {shown(name)}: "
+            + ", ".join(f"{shown(text)} {price(usd6)}" for text, usd6 in sums.most_common())
+            for name, sums in self._open_groups()
+        ]
+        if splits:
+            self.summary.warnings.append(
+                "All of these groups count as income. To leave one out, add --where"
+                f" 'COLUMN!=VALUE'.{''.join(splits)}"
+            )
+
+
+def _contradiction(name: str, text: str, reason: str) -> TableRefused:
+    return TableRefused(
+        f"{shown(text)} in column {shown(name)} {reason}: add"
+        f" {Condition(name, text, keeps=False)}, or --income {shown(text)} if it is income",
+        value=text,
+    )

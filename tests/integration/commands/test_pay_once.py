@@ -1,0 +1,191 @@
+"""Commands that promise to pay once are killed and repeated, behind a faulty provider."""
+
+import random
+import shutil
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+from ape import chain
+
+from rackstream.chain.abi import contract_abi
+from tests.support import raising
+from tests.support.operating.faulty import Faulty
+from tests.support.recorded import record, records, terminal  # noqa: F401
+from tests.support.reporters import BOND
+from tests.support.scenario import SHARE, USD
+from tests.support.search import DEEP, seeds
+from tests.unit.features.loans.conftest import borrowing, life, opened  # noqa: F401
+from tests.unit.features.reporters.test_reporters import key_options
+
+# ruff: noqa: F811
+
+SELL = "holder: trade sell 1 --shares 20 --price 30"
+LEASE = "operator: lease offer 1 --gpus 4 --price 2 --hours 48"
+LEND = "relayer: share-loan offer 1 --dollars 900 --limit 10 --rate-bps 100 --notice-days 7"
+BORROW = "holder: share-loan borrow {offer} --dollars 200"
+EARN = ["relayer: income pay 1 --dollars 90000", "relayer: income distribute 1"]
+
+# The event of each payment, and commands by signer. All but the last prepare the chain.
+PAYMENTS = {
+    "Waterfall.IncomeReceived": ["relayer: income pay 1 --dollars 7 --ref A"],
+    "InferencePayments.Deposited": ["relayer: payment deposit 7"],
+    "Facility.Deposit": ["relayer: loan fund 1 --total 25000"],
+    "Facility.Repaid": [
+        "relayer: loan fund 1 --total 100000",
+        "holder: loan repay 1 --total 700",
+    ],
+    "Waterfall.ReserveDrawn": [
+        *EARN,
+        "trustee: cluster draw-reserve 1 --dollars 1 --payee TEST::3 --reference A",
+    ],
+    "CapitalProceeds.ProceedsReceived": [
+        "issuer: cluster retire 2",
+        "relayer: cluster deposit-proceeds 2 --dollars 7 --kind sale --reference A",
+    ],
+    "ClusterShare.Transfer": ["issuer: share issue 3 --to {holder} --shares 7"],
+    "Offering.SharesSubscribed": ["holder: offering subscribe 4 --shares 20"],
+    "Offering.MoneyReturned": [
+        "newcomer: offering pay-supplier 1",
+        "newcomer: offering return-funds 1 --total 7",
+    ],
+    "ReporterRegistry.BondAdded": [
+        "holder: reporter register {key}",
+        "holder: reporter bond add 7",
+    ],
+    "ShareMarket.OfferPosted": [SELL],
+    "ShareMarket.Traded": [SELL, "relayer: trade take {offer} --shares 5"],
+    "Leases.OfferPosted": [LEASE],
+    "Leases.Rented": [LEASE, "relayer: lease rent {offer} --gpus 1 --hours 2"],
+    "ShareLoans.OfferPosted": [LEND],
+    "ShareLoans.Borrowed": [LEND, BORROW],
+    "ShareLoans.Repaid": [LEND, BORROW, "holder: share-loan repay 1 --dollars 7"],
+}
+
+
+@pytest.fixture(scope="module")
+def names(borrowing, life, holder, relayer, operator, newcomer, issuer, transfer_agent):
+    """Cluster 1 was offered, 2 is live, 3 is funding, and 4 is on offer."""
+    life.attest(relayer)
+    for account in (holder, relayer, operator, newcomer):
+        life.give_usd(account, 100 * BOND)
+    life.live_cluster([holder], [100 * SHARE])
+    life.open_funding(life.register_cluster())
+    raising.offer_shares(life, issuer, newcomer, transfer_agent)
+    operators = SimpleNamespace(registry=life.system.reporter_registry)
+    return {"holder": holder.address, "key": key_options(operators, holder, "hot")}
+
+
+@pytest.fixture
+def provider(names, records, tmp_path):
+    with closing(Faulty(chain.provider.http_uri, tmp_path, records)) as provider:
+        yield provider
+    chain.provider.make_request("anvil_dropAllTransactions", [])
+
+
+def events(name, first):
+    contract, event = name.split(".")
+    topic = "0x" + contract_abi(contract).events[event].topic.hex()
+    wanted = {"fromBlock": hex(first), "topics": [topic]}
+    return [
+        log
+        for log in chain.provider.make_request("eth_getLogs", [wanted])
+        if int(log["blockNumber"], 16) > first
+    ]
+
+
+def repeat(provider, seed, run, max_transactions):
+    """Kill a command, run it again behind a faulty provider, and then behind a sound one."""
+    draw = random.Random(seed)
+    provider.draw.seed(seed)
+    count = draw.randint(1, max_transactions)
+    provider.fates = ["sent"] * (count > 1)
+    provider.fates += draw.choices(["sent", "dropped", "hidden"], [2, 1, 1], k=max(count - 1, 1))
+    said = [run()]
+    for omitted in (draw.choice([0, 0.3]), 1):
+        provider.lag = draw.choice([0, 1, 3])
+        provider.omitted = omitted
+        said.append(run())
+    provider.lag = provider.omitted = 0
+    said = "\n".join([*said, run()])
+    assert "Traceback" not in said, said
+    return said
+
+
+@pytest.mark.property
+@pytest.mark.parametrize("seed", seeds(1, deep=4))
+@pytest.mark.parametrize("event", PAYMENTS if DEEP else list(PAYMENTS)[:3])
+def test_command__killed_and_repeated__pays_once(
+    request, opened, provider, terminal, names, event, seed
+):
+    *preparations, (signer, line) = (command.split(": ") for command in PAYMENTS[event])
+    offer = None
+    for account, preparation in preparations:
+        done = terminal.json(
+            preparation.format(offer=offer, **names), request.getfixturevalue(account)
+        )
+        offer = done.get("offerId", offer)
+    first = chain.blocks.height
+
+    def run():
+        return provider.run(line.format(offer=offer, **names), request.getfixturevalue(signer))
+
+    said = repeat(provider, f"{event} {seed}", run, 2)
+
+    assert len(events(event, first)) == 1, said
+
+
+@pytest.fixture
+def imported(provider, operator, tmp_path):
+    """Imports lines by number. Line n has 10**n dollars, so the sum counts each one's payments."""
+
+    def run(numbers):
+        rows = "".join(f"2026-01-01,{10**number},R-{number}\n" for number in numbers)
+        (tmp_path / "file").write_text(f"date,amount,reference\n{rows}")
+        return provider.run(f"income import 2 {tmp_path / 'file'} --other-account", operator)
+
+    return run
+
+
+def received(life):
+    return life.system.waterfall.state(2).received // USD
+
+
+@pytest.mark.property
+@pytest.mark.parametrize("seed", seeds(1, deep=20))
+def test_import__killed_and_repeated_in_any_order__pays_each_line_once(
+    provider, imported, life, seed
+):
+    order = random.Random(seed)
+    said = repeat(provider, seed, lambda: imported(order.sample(range(6), 6)), 7)
+    assert received(life) == 111_111, said
+
+
+@pytest.mark.parametrize("has_journal", [True, False])
+def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
+    provider, imported, life, has_journal
+):
+    provider.fates = ["sent", "sent", "dropped", "dropped", "sent", "sent", "sent"]
+    imported(reversed(range(6)))
+    if not has_journal:
+        shutil.rmtree(provider.cache, ignore_errors=True)
+
+    said = imported(range(6))
+
+    assert received(life) == 111_111, said
+
+
+def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
+    provider, imported, life
+):
+    imported(range(2))
+    shutil.rmtree(provider.cache, ignore_errors=True)
+    for _ in range(20):
+        chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
+    provider.omitted = 1
+
+    assert "add up to 0 units of income, but the contract reports 11000000" in imported(range(3))
+    provider.omitted = 0
+    assert "They are restored" in imported(range(3))
+    assert "They are restored" not in imported(range(3))
+    assert received(life) == 111
