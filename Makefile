@@ -106,7 +106,7 @@ bench: $(READY) ## Measure speed (AREA=domain; all areas without it)
 	@$(BIN)/python -m pytest -q -s --timeout 0 tests/bench/bench_$(or $(AREA),*).py $(ARGS)
 
 .PHONY: verify
-verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises, prove, chaos, launch or wallets; MINUTES=, MUTANTS=n or all, SEED=)
+verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises, prove, chaos, money, launch or wallets; MINUTES=, MUTANTS=n or all, SEED=)
 	@case "$(KIND)" in \
 	fuzz) FOUNDRY_FUZZ_RUNS=5000 FOUNDRY_INVARIANT_RUNS=400 FOUNDRY_INVARIANT_DEPTH=500 forge test --summary && \
 		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property $(EVERYWHERE) $(ARGS) && \
@@ -118,8 +118,10 @@ verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises
 		RACKSTREAM_GATEWAY_KILLS=100 $(BIN)/python -m pytest -q --timeout 0 tests/integration/gateway/test_faults.py && \
 		RACKSTREAM_DRILL=whole $(BIN)/python -m pytest -q -s tests/chaos/test_drill.py;; \
 	launch) RACKSTREAM_LAUNCH=whole $(BIN)/python -m pytest -q -s tests/chaos/test_launch.py $(ARGS);; \
+	money) HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest -q tests/integration/commands/test_pay_once.py \
+		tests/unit/features/income/test_statement_search.py tests/unit/domain/test_income_check_search.py $(ARGS);; \
 	wallets) tests/wallets/run $(ARGS);; \
-	*) echo "verify: KIND is '$(KIND)'; fuzz, mutate, promises, prove, chaos, launch or wallets is needed" >&2; exit 2;; \
+	*) echo "verify: KIND is '$(KIND)'; fuzz, mutate, promises, prove, chaos, money, launch or wallets is needed" >&2; exit 2;; \
 	esac
 
 .PHONY: console

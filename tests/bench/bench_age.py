@@ -1,5 +1,5 @@
 """The requests of an operator and an investor on a new chain, and after a month of two-second
-blocks. The provider answers for 500 blocks a request."""
+blocks with 2,000 payments. The provider answers for 500 blocks a request."""
 
 from __future__ import annotations
 
@@ -7,9 +7,13 @@ import os
 import shutil
 import time
 
+from rackstream.chain import deployments
+from rackstream.chain.abi import contract_abi
+from rackstream.formatting import CENT
 from tests.support.operating.machine import APPLY, Machine
 
 MONTH_BLOCKS = int(os.environ.get("RACKSTREAM_BENCH_BLOCKS", 30 * 43_200))
+PAYMENTS = 2_000
 SERVICES = ("reporter", "gateway", "keeper", "web")
 SECONDS_AFTER_START = 20
 
@@ -32,6 +36,8 @@ def measure(machine: Machine, name: str) -> dict[str, int]:
     count("apply", lambda: machine.run(APPLY))
     count("first portfolio view", lambda: machine.run("rackstream portfolio view"))
     count("second portfolio view", lambda: machine.run("rackstream portfolio view"))
+    count("first cluster list", lambda: machine.run("rackstream cluster list"))
+    count("second cluster list", lambda: machine.run("rackstream cluster list"))
     count("first start", start)
     count("restart", start)
     backup = machine.root / f"{name}.tar"
@@ -44,6 +50,26 @@ def measure(machine: Machine, name: str) -> dict[str, int]:
     return found
 
 
+def pay_for_inference(machine: Machine) -> None:
+    """The owner pays a cent, PAYMENTS times, each in a block of its own."""
+    record = deployments.load(machine.folder / "deployments", int(machine.rpc("eth_chainId"), 16))
+    owner = machine.address("owner")
+
+    def send(contract: str, function: str, *arguments: object) -> None:
+        data = "0x" + contract_abi(contract).functions[function].encode(arguments).hex()
+        call = {"from": owner, "to": record.address_of(contract), "data": data, "gas": hex(10**6)}
+        machine.rpc("eth_sendTransaction", call)
+
+    machine.rpc("hardhat_impersonateAccount", owner)
+    machine.rpc("hardhat_setBalance", owner, hex(10**20))
+    machine.rpc("evm_setAutomine", True)
+    send("TestUsd", "mint", owner, PAYMENTS * CENT)
+    send("TestUsd", "approve", record.address_of("InferencePayments"), PAYMENTS * CENT)
+    for number in range(PAYMENTS):
+        send("InferencePayments", "pay", (1, bytes(32)), CENT, [], number.to_bytes(32))
+    machine.rpc("evm_setAutomine", False)
+
+
 def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_path):
     with Machine(tmp_path, chain_type="l1") as machine:
         machine.init()
@@ -52,6 +78,7 @@ def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_pat
         machine.rpc("evm_setAutomine", False)
         machine.pass_time(2 * machine.head())
         new = measure(machine, "new")
+        pay_for_inference(machine)
         # The blocks are two seconds apart only at the end, so that no reports are missing.
         machine.rpc("hardhat_mine", hex(MONTH_BLOCKS - 1_000), hex(0))
         machine.rpc("hardhat_mine", hex(1_000), hex(2))
@@ -59,5 +86,5 @@ def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_pat
         machine.pass_time(int(newest["timestamp"], 16) + 2 - machine.now())
         old = measure(machine, "old")
 
-    repeated = ("apply", "second portfolio view", "restart", "restore")
+    repeated = ("apply", "second portfolio view", "second cluster list", "restart", "restore")
     assert {step: (new[step], old[step]) for step in repeated if old[step] > 2 * new[step]} == {}

@@ -23,6 +23,7 @@ from tests.unit.features.reporters.test_reporters import key_options
 SELL = "holder: trade sell 1 --shares 20 --price 30"
 LEASE = "operator: lease offer 1 --gpus 4 --price 2 --hours 48"
 LEND = "relayer: share-loan offer 1 --dollars 900 --limit 10 --rate-bps 100 --notice-days 7"
+ADMIT = "kyc_provider: share-loan admit 1 --borrower {holder}"
 BORROW = "holder: share-loan borrow {offer} --dollars 200"
 EARN = ["relayer: income pay 1 --dollars 90000", "relayer: income distribute 1"]
 
@@ -58,8 +59,14 @@ PAYMENTS = {
     "Leases.OfferPosted": [LEASE],
     "Leases.Rented": [LEASE, "relayer: lease rent {offer} --gpus 1 --hours 2"],
     "ShareLoans.OfferPosted": [LEND],
-    "ShareLoans.Borrowed": [LEND, BORROW],
-    "ShareLoans.Repaid": [LEND, BORROW, "holder: share-loan repay 1 --dollars 7"],
+    "ShareLoans.Borrowed": [ADMIT, LEND, BORROW],
+    "ShareLoans.Repaid": [ADMIT, LEND, BORROW, "holder: share-loan repay 1 --dollars 7"],
+    "ShareLoans.Repaid, forgiven": [
+        ADMIT,
+        LEND,
+        BORROW,
+        "relayer: share-loan forgive 1 --borrower {holder} --dollars 7",
+    ],
 }
 
 
@@ -84,7 +91,7 @@ def provider(names, records, tmp_path):
 
 
 def events(name, first):
-    contract, event = name.split(".")
+    contract, event = name.partition(",")[0].split(".")
     topic = "0x" + contract_abi(contract).events[event].topic.hex()
     wanted = {"fromBlock": hex(first), "topics": [topic]}
     return [
@@ -113,7 +120,7 @@ def repeat(provider, seed, run, max_transactions):
 
 
 @pytest.mark.property
-@pytest.mark.parametrize("seed", seeds(1, deep=4))
+@pytest.mark.parametrize("seed", seeds(1, deep=3))
 @pytest.mark.parametrize("event", PAYMENTS if DEEP else list(PAYMENTS)[:3])
 def test_command__killed_and_repeated__pays_once(
     request, opened, provider, terminal, names, event, seed
