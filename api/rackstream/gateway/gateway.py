@@ -45,7 +45,7 @@ from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.paid_request import PaidInference
 from rackstream.gateway.inference.router import Router
-from rackstream.gateway.inference.server_monitor import ServerMonitor
+from rackstream.gateway.inference.server_monitor import SILENT_SECONDS, ServerMonitor
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import ServerState, Upstreams
 from rackstream.gateway.metrics import Metrics
@@ -196,6 +196,7 @@ class Gateway:
         )
         self._lease_monitor = LeaseMonitor(self.fleet, self._client, self._deployment)
         self._server_monitor = ServerMonitor(
+            silent_seconds=max(SILENT_SECONDS, settings.connect_s),
             fleet=self.fleet,
             upstreams=self._upstreams,
             slots=self._slots,
@@ -529,6 +530,7 @@ class Gateway:
             domain=domain,
             gateway=self.address,
             pay_to=pay_to,
+            settle_ahead_seconds=self._settings.settle_s,
             store=self._exact_payments,
             reservations=self._reservations,
             batch_settler=self._batch_settler,

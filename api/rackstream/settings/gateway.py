@@ -96,8 +96,12 @@ class GatewaySettings(BookkeepingSettings):
     else settles an x402 payment, the gateway owes the payer the unused part. Refunds above the
     limit wait for a later day, or for a higher limit."""
 
+    settle_s: float = Field(20.0, gt=0, le=600)
+    """How long a request waits for its x402 payment to be mined, in seconds. A payment that is
+    mined later is credited to the payer's balance."""
+
     connect_s: float = Field(3.0, gt=0, le=60)
-    """Timeout for connecting to a model server, in seconds."""
+    """Timeout for connecting to a model server, in seconds. Health checks wait at least as long."""
 
     first_byte_s: float = Field(120.0, gt=0, le=3_600)
     """Timeout for the first byte of a model server's answer, in seconds. The timeout does not apply

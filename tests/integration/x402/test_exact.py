@@ -151,7 +151,8 @@ async def test_release__pending_and_settled_later__credits_everything(market, ca
     market.node.rpc("evm_setAutomine", False)
     try:
         async with cashier.working():
-            waiting = await cashier.exact.settle_ahead(taken.authorization, 1.0)
+            cashier.exact.settle_ahead_seconds = 1.0
+            waiting = await cashier.exact.settle_ahead(taken.authorization)
             assert not waiting.state.is_final
             cashier.exact.release(taken.authorization, has_output=False)
             market.node.rpc("evm_setAutomine", True)

@@ -57,6 +57,7 @@ class ServerMonitor:
     slots: Slots
     model_info: ModelInfo
     first_byte_seconds: float
+    silent_seconds: float = SILENT_SECONDS
 
     async def run(self) -> None:
         watched: set[Upstream] = set()
@@ -96,7 +97,7 @@ class ServerMonitor:
 
     async def _check(self, served: ServedModel, watch: _Watch) -> ServerState:
         server = served.upstream
-        reply = await self.upstreams.check(server, "/v1/models", None, seconds=SILENT_SECONDS)
+        reply = await self.upstreams.check(server, "/v1/models", None, seconds=self.silent_seconds)
         if reply is Reply.ANSWERED:
             watch.answered_at = _now()
             return await self._check_engine(served, watch)
@@ -119,7 +120,8 @@ class ServerMonitor:
         if not has_paused and server.state is not ServerState.STALLED:
             return ServerState.UP
         test = probe(report.kind or Kind.CHAT, served.upstream_model)
-        if await self.upstreams.check(server, *test, seconds=SILENT_SECONDS) is not Reply.SILENT:
+        reply = await self.upstreams.check(server, *test, seconds=self.silent_seconds)
+        if reply is not Reply.SILENT:
             return ServerState.UP
         if _now() > max(watch.up_at, server.active_at) + self.first_byte_seconds:
             server.interrupt(only_movable=True)

@@ -105,6 +105,7 @@ class ExactScheme:
     batch_settler: BatchSettler
     external_settlements: ExternalSettlements
     clock: Clock
+    settle_ahead_seconds: float = SETTLE_SECONDS
 
     def __post_init__(self) -> None:
         self._cluster_of = {address: cluster_id for cluster_id, address in self.pay_to.items()}
@@ -395,7 +396,6 @@ class ExactScheme:
     async def settle_ahead(
         self,
         authorization: Authorization,
-        seconds: float = SETTLE_SECONDS,
         *,
         model_id: Digest = NO_MODEL,
     ) -> AcceptedPayment:
@@ -405,7 +405,7 @@ class ExactScheme:
         cluster. `model_id` is the registered model that will be used, if any.
         """
         await self.store.schedule(authorization, SettlementKind.AHEAD, model_id=model_id)
-        return await self.batch_settler.outcome(authorization, seconds)
+        return await self.batch_settler.outcome(authorization, self.settle_ahead_seconds)
 
     async def facilitate(
         self, payment: Payment, offer: Offer, seconds: float = SETTLE_SECONDS
