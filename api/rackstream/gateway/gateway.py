@@ -196,7 +196,7 @@ class Gateway:
         )
         self._lease_monitor = LeaseMonitor(self.fleet, self._client, self._deployment)
         self._server_monitor = ServerMonitor(
-            silent_seconds=max(SILENT_SECONDS, settings.connect_s),
+            silent_seconds=max(SILENT_SECONDS, self._settings.connect_s),
             fleet=self.fleet,
             upstreams=self._upstreams,
             slots=self._slots,
