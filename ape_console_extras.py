@@ -1,12 +1,5 @@
-"""The investors' verbs for `ape console`."""
+"""Rackstream's verbs for `ape console`. Copy this file to get them in a project of your own."""
 
-from __future__ import annotations
+from rackstream.console.extras import ape_init_extras
 
-from collections.abc import Callable, Mapping
-
-
-def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
-    """Called by ape when a console opens: the names that it defines."""
-    from rackstream.console.investor_verbs import InvestorConsole
-
-    return InvestorConsole().verbs()
+__all__ = ["ape_init_extras"]

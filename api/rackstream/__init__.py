@@ -9,7 +9,10 @@
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from rackstream.chain.plan import OutOfDate
+    from rackstream.dev.local_platform.client import LocalPlatform
+    from rackstream.dev.local_platform.starting import local
     from rackstream.errors import RackstreamError
+    from rackstream.library.cluster_creation import OtherPartyNeeded
     from rackstream.library.connecting import connect, deploy
     from rackstream.library.orders import NewTerms, Order, Outcome
     from rackstream.library.platform_client import PlatformClient
@@ -17,8 +20,10 @@ if TYPE_CHECKING:
     __version__: str
 
 __all__ = [
+    "LocalPlatform",
     "NewTerms",
     "Order",
+    "OtherPartyNeeded",
     "OutOfDate",
     "Outcome",
     "PlatformClient",
@@ -26,17 +31,21 @@ __all__ = [
     "__version__",
     "connect",
     "deploy",
+    "local",
 ]
 
 _MODULES = {
+    "LocalPlatform": "dev.local_platform.client",
     "NewTerms": "library.orders",
     "Order": "library.orders",
+    "OtherPartyNeeded": "library.cluster_creation",
     "OutOfDate": "chain.plan",
     "Outcome": "library.orders",
     "PlatformClient": "library.platform_client",
     "RackstreamError": "errors",
     "connect": "library.connecting",
     "deploy": "library.connecting",
+    "local": "dev.local_platform.starting",
 }
 
 

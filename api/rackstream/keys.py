@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import hmac
 from dataclasses import dataclass, field
+from functools import cache
 from hashlib import pbkdf2_hmac
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from coincurve import PrivateKey
 from pydantic import SecretStr
 
 from rackstream.config_files import read_text
@@ -19,6 +22,8 @@ from rackstream.types import LOCAL_CHAIN_ID, Address
 
 TEST_MNEMONIC: Final = "test test test test test test test test test test test junk"
 """The public mnemonic of anvil, hardhat and ape, for local chains only."""
+
+_HARDENED: Final = 1 << 31
 
 WELL_KNOWN_ACCOUNTS: Final = (
     "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266",
@@ -57,11 +62,22 @@ class RemoteKey:
 
 def well_known_key(index: int) -> bytes:
     """Return the private key of the test mnemonic's account number `index`."""
-    from eth_account.hdaccount import key_from_seed
+    key, _ = _node((44 + _HARDENED, 60 + _HARDENED, _HARDENED, 0, index))
+    return key.secret
 
-    # BIP-39, without the library's slow check of the words.
-    seed = pbkdf2_hmac("sha512", TEST_MNEMONIC.encode(), b"mnemonic", 2_048)
-    return bytes(key_from_seed(seed, f"m/44'/60'/0'/0/{index}"))
+
+@cache
+def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
+    """Derive the private key and chain code at a derivation path (BIP-39, BIP-32). eth_account
+    could do this, but importing it would take longer than setting up the whole chain."""
+    if not path:
+        seed = pbkdf2_hmac("sha512", TEST_MNEMONIC.encode(), b"mnemonic", 2_048)
+        digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
+        return PrivateKey(digest[:32]), digest[32:]
+    key, code = _node(path[:-1])
+    parent = b"\0" + key.secret if path[-1] >= _HARDENED else key.public_key.format()
+    digest = hmac.digest(code, parent + path[-1].to_bytes(4), "sha512")
+    return key.add(digest[:32]), digest[32:]
 
 
 def open_key(

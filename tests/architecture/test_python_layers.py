@@ -28,7 +28,7 @@ DOMAIN = {
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
     "votes", "auctions", "leases", "notices", "trades", "outlooks", "share_loans",
-    "portfolios", "power",
+    "portfolios", "power", "shortcuts",
 )  # fmt: skip
 """A feature imports only those before it."""
 
@@ -96,8 +96,9 @@ MAY_IMPORT = {
     "console": {"library", "cli", "features", "kit", "deployment", "chain", *DOMAIN},
     "dev": {
         "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
-        "hosting", "recordings", "tables", "keys", *DOMAIN,
+        "hosting", "recordings", "tables", "keys", "library", "agent", *DOMAIN,
     },
+    "testing": {"dev"},
     "__main__": {"cli"},
 }  # fmt: skip
 """What each room may import besides itself and `BASE`."""
@@ -120,7 +121,7 @@ WITHIN = {
     "oracle": (
         {"__main__"},
         {"app", "preflight", "worker", "relay"},
-        {"http"},
+        {"http", "assembly"},
         {"reporter"},
         {"queries"},
         {"quorum"},
@@ -164,7 +165,7 @@ ENTRY_POINTS = {f"{room}/__main__" for room in SERVICES}
 """They alone load the settings."""
 
 CONFIGURED = {
-    "admissions/service",
+    "admissions/service", "oracle/app", "oracle/assembly",
     "agent/preflight", "gateway/gateway", "gateway/preflight/checks", "keeper/finders",
     "keeper/keeper", "oracle/preflight", "oracle/reporter", "oracle/worker",
     "service/preflight/chain", "service/preflight/host", "service/runtime", "web/app",
@@ -302,16 +303,8 @@ def test_environment__in_the_services__read_by_the_settings_alone():
         if (isinstance(node, ast.Attribute) and node.attr in ("environ", "getenv", "environb"))
         or (isinstance(node, ast.Name) and node.id in ("environ", "getenv"))
     }
-    assert readers <= {
-        "settings",
-        "proxies",
-        "kit",
-        "cli",
-        "library",
-        "deployment",
-        "hosting",
-        "dev",
-    }
+    front_ends = {"cli", "library", "console", "hosting", "dev"}
+    assert readers <= {"settings", "proxies", "kit", "deployment", *front_ends}
 
 
 def test_domain__as_it_is__knows_no_input_output_and_no_clock():

@@ -16,6 +16,7 @@ There are two one-off subcommands. `rackstream agent manifest` writes the list o
 from __future__ import annotations
 
 import asyncio
+import math
 import shlex
 import signal
 import sys
@@ -40,6 +41,7 @@ from rackstream.agent.sources.exporter import ExporterMeter
 from rackstream.agent.sources.live import LiveSource, Meter
 from rackstream.agent.sources.named_chips import NamedChips
 from rackstream.agent.sources.nvml import DEADLINE_SECONDS, NvmlMeter
+from rackstream.agent.sources.push import PushMeter
 from rackstream.agent.sources.source import Source
 from rackstream.agent.sources.trace import TraceSource
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
@@ -61,6 +63,8 @@ from rackstream.tls import tls_context
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
+    from aiohttp.web import RouteDef
+
     from rackstream.agent.prover import Prover
     from rackstream.chain.record.directory import Directory
 
@@ -93,7 +97,9 @@ async def _check() -> int:
     try:
         settings = load(AgentSettings)
         agent = settings.signer(settings.chain_id).address
-        meter = None if _is_recorded(settings) else _meter(settings, _FIRST_READING_SECONDS)
+        settings.push_token()
+        can_read = not _is_recorded(settings) and settings.source is not SourceKind.PUSH
+        meter = _meter(settings, _FIRST_READING_SECONDS) if can_read else None
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
     async with (
@@ -145,9 +151,17 @@ async def _run(settings: AgentSettings) -> None:
     async with _with_published_reporters(settings) as (settings, directory):
         outbox = await _open_outbox(settings, signer.address)
         try:
-            source = _source(settings, outbox.through_ms)
+            meter = None if _is_recorded(settings) else _meter(settings, DEADLINE_SECONDS)
+            source = _source(settings, meter, outbox.through_ms)
             try:
-                await _sample_and_send(settings, signer, outbox, source, directory)
+                await _sample_and_send(
+                    settings,
+                    signer=signer,
+                    outbox=outbox,
+                    source=source,
+                    routes=_routes(settings, meter),
+                    directory=directory,
+                )
             finally:
                 await source.close()
         finally:
@@ -206,9 +220,11 @@ async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
 
 async def _sample_and_send(
     settings: AgentSettings,
+    *,
     signer: Signer,
     outbox: Outbox,
     source: Source,
+    routes: list[RouteDef],
     directory: Directory | None,
 ) -> None:
     """Sample the GPUs and send batches until cancelled. Then store the remaining samples."""
@@ -242,7 +258,8 @@ async def _sample_and_send(
             flush_ms=settings.flush_ms,
             poll_ms=settings.poll_ms,
             retention_ms=settings.retention_hours * _HOUR_MS,
-            exit_after_seconds=settings.exit_after_s,
+            # A restart would not bring posted readings back.
+            exit_after_seconds=math.inf if routes else settings.exit_after_s,
             # A restart would forget that an exporter is frozen, and count its GPUs as up again.
             exits_after_reading=settings.source not in (SourceKind.DCGM, SourceKind.AMD),
         )
@@ -257,6 +274,7 @@ async def _sample_and_send(
             outbox=outbox,
             reporters=settings.reporters,
             unproven=lambda: prover.alerts if prover else (),
+            routes=routes,
         )
         async with health:
             _log.info(
@@ -318,11 +336,20 @@ def _clock(settings: AgentSettings) -> Clock:
     return SystemClock()
 
 
-def _source(settings: AgentSettings, after_ms: int | None) -> Source:
-    if _is_recorded(settings):
+def _routes(settings: AgentSettings, meter: Meter | None) -> list[RouteDef]:
+    if not isinstance(meter, PushMeter):
+        return []
+    # Imported here because its web server takes a third of a second.
+    from rackstream.agent.push_route import push_route
+
+    return [push_route(meter.accept, settings.push_token())]
+
+
+def _source(settings: AgentSettings, meter: Meter | None, after_ms: int | None) -> Source:
+    if meter is None:
         return _trace_source(settings, after_ms)
     return LiveSource(
-        _meter(settings, DEADLINE_SECONDS),
+        meter,
         settings.sample_interval_ms,
         after_ms=after_ms,
         is_billable=settings.billable is BillableKind.BUSY,
@@ -336,6 +363,8 @@ def _is_recorded(settings: AgentSettings) -> bool:
 
 
 def _meter(settings: AgentSettings, deadline_seconds: float) -> Meter:
+    if settings.source is SourceKind.PUSH:
+        return PushMeter(settings.gpus, settings.peak_watts, settings.sample_interval_ms)
     meter: Meter
     if settings.source is SourceKind.DCGM:
         meter = ExporterMeter(settings.exporter_urls, parse_dcgm)

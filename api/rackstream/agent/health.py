@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
 
 from rackstream.agent.outbox import Outbox
 from rackstream.agent.sampler import Sampler
 from rackstream.errors import PortTaken
 from rackstream.redaction import host_of, redacted
 from rackstream.types import Address
+
+if TYPE_CHECKING:
+    from aiohttp.web import RouteDef
 
 
 @asynccontextmanager
@@ -22,8 +26,9 @@ async def serving_health(
     outbox: Outbox,
     reporters: Sequence[str],
     unproven: Callable[[], Sequence[str]] = tuple,
+    routes: Sequence[RouteDef] = (),
 ) -> AsyncIterator[None]:
-    """Serve the health endpoints during the `with` block, if `port` is set. Raises PortTaken."""
+    """Serve the health endpoints and `routes` during the `with` block, if `port` is set."""
     if port is None:
         yield
         return
@@ -48,9 +53,19 @@ async def serving_health(
             status=503 if failures else 200,
         )
 
+    health = [web.get("/livez", get_livez), web.get("/readyz", get_readyz)]
+    async with serving(host, port, [*health, *routes]):
+        yield
+
+
+@asynccontextmanager
+async def serving(host: str, port: int, routes: Sequence[RouteDef]) -> AsyncIterator[None]:
+    """Serve routes during the `with` block. Raises PortTaken."""
+    from aiohttp import web
+
     application = web.Application()
-    application.add_routes([web.get("/livez", get_livez), web.get("/readyz", get_readyz)])
-    runner = web.AppRunner(application, access_log=None)
+    application.add_routes(routes)
+    runner = web.AppRunner(application, access_log=None, shutdown_timeout=1)
     await runner.setup()
     try:
         try:

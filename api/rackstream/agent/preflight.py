@@ -28,7 +28,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The agent to check. `agent` signs the samples. `meter` is None if it replays a recording."""
+    """The agent to check. `agent` signs the samples. `meter` is None if it reads no GPU itself."""
 
     settings: AgentSettings
     agent: Address
@@ -39,7 +39,10 @@ async def examine(setup: Setup, http: httpx.AsyncClient) -> AsyncIterator[Findin
     """Run all checks, and yield the findings in the order in which they should be fixed."""
     yield good("key", f"the agent signs as {setup.agent}")
     sampled: frozenset[str] | None = None
-    if setup.meter is None:
+    if setup.settings.source == "push":
+        sampled = frozenset(setup.settings.gpus)
+        yield noted("gpus", "posted readings are not checked; the agent's /readyz shows them")
+    elif setup.meter is None:
         yield noted("gpus", "the source is a recording; its GPUs are not checked")
     else:
         sampled, findings = await _read_gpus(setup.meter, frozenset(setup.settings.gpus))

@@ -25,7 +25,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.chain.views import Cluster
 from rackstream.errors import ConfigurationError, Conflict, NotFound, UnknownCluster
-from rackstream.formatting import price
+from rackstream.formatting import UNIT, price
 from rackstream.types import Address
 
 _Wrapper = TypeVar("_Wrapper", bound=Contract)
@@ -155,9 +155,13 @@ class Platform:
         """
         coin = self.stablecoin
         if (held := await coin.balance_of(payer)) < usd6:
-            raise InsufficientFunds(
+            shortage = InsufficientFunds(
                 f"{payer} has {price(held)}, and this needs {price(usd6)}", value=usd6, limit=held
             )
+            if self.deployment.is_test_money:
+                missing = -(-(usd6 - held) // UNIT)
+                shortage.hint = f"rackstream dev mint --to {payer} --dollars {missing}"
+            raise shortage
         if await coin.read("allowance", payer, spender.address) >= usd6:
             return None
         text = f"Allow the contract {spender.abi.name} to take {price(usd6)} from your account."
@@ -168,3 +172,6 @@ class InsufficientFunds(Conflict):
     """An account has too little stablecoin for a payment, or too little of the coin for gas."""
 
     code = "insufficient-funds"
+
+    hint: str | None = None
+    """The command with which the deployer mints the missing test dollars. Web pages omit it."""

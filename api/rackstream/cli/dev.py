@@ -6,6 +6,7 @@ from importlib.util import find_spec
 
 import click
 
+import rackstream.features.shortcuts.commands  # noqa: F401
 from rackstream.features.platform.commands import dev
 
 __all__ = ["dev", "export_abis"]

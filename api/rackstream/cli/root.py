@@ -70,13 +70,14 @@ COMMANDS: Final = {
     "demo": _Entry("dev.demo.command:cli", "demo"),
     "scenario": _Entry("dev.scenario.command:cli", "demo"),
     "up": _Entry("dev.localnet.command:cli", "demo"),
+    "local": _Entry("dev.local_platform.command:cli", "demo"),
     "console": _Entry("console.shell:cli", "operations"),
     "run": _Entry("cli.legacy.run:cli", "operations"),
 }
 
 HELP: Final[Mapping[str, Mapping[str, str]]] = {
     "Start": {
-        "demo, up": "see a day of a cluster; keep a local system running",
+        "demo, up, local": "see a cluster's day; run ours; run your own cluster",
         "init, apply, serve": "put this machine's GPUs on a network, from one file",
         "status, key": "see what this machine needs; replace one of its keys",
         "backup, restore": "save what cannot be rebuilt; bring it back",

@@ -19,7 +19,9 @@ import click
 from rich.console import Console
 
 from rackstream.chain.networks import network_name
+from rackstream.chain.record.verification import OtherLocalChain
 from rackstream.cli import cluster_revenue
+from rackstream.console import local_network
 from rackstream.console.results import Record, Rows, is_at_terminal, result_of
 from rackstream.console.wallets import account_of, address_of, default_account, sender_for
 from rackstream.deployment.network import connected_chain_id, node_url
@@ -29,6 +31,7 @@ from rackstream.features.income import commands as income
 from rackstream.features.payments.commands import payments
 from rackstream.features.share_loans import commands as share_loans
 from rackstream.features.shares.commands import orders, pledges, shares
+from rackstream.formatting import utc
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.options import Function, Reference, UtcTime
@@ -48,7 +51,7 @@ _Options = ParamSpec("_Options")
 _EXAMPLES: dict[str, str] = {}
 """Maps each verb's name to an example call. `help()` lists the verbs in this order."""
 
-_ALWAYS_ASK: Final = ("buy", "sell", "subscribe", "lend", "borrow", "repay", "rent")
+_ALWAYS_ASK: Final = ("buy", "sell", "subscribe", "lend", "borrow", "repay", "rent", "pay")
 """Verbs that ask for confirmation even in a script. The others ask only at a terminal."""
 
 _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
@@ -104,6 +107,8 @@ class InvestorConsole:
         alias = f"TEST::{account.index}" if hasattr(account, "index") else account.alias
         chain = f"{network_name(connected_chain_id())} at {host_of(node_url())}"
         self._print(f"Rackstream on {chain}.\nYou are {alias}, {account.address}.")
+        if advice := local_network.how_to_connect(self._directory):
+            self._print(advice, "yellow")
 
     clusters = _reader("clusters()")
 
@@ -175,6 +180,38 @@ class InvestorConsole:
         _send(self._signing(sender_for(who, owner, sender)).claim(owner), asks=not yes)
 
     leases = _reader("leases()")
+
+    # -- your own cluster --------------------------------------------------------------------------
+
+    @_verb("create_cluster('My rack', 'MINE', gpus=8, model='H100')")
+    def create_cluster(
+        self, name: str | None = None, symbol: str | None = None, who: object = None, **options: Any
+    ) -> Order:
+        self._opened.callback(local_network.register_contracts, self._directory)
+        return self._signing(who).create_cluster(name, symbol, **options)
+
+    @_verb("pay('MINE', 1000)")
+    def pay(
+        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
+    ) -> Order:
+        return self._signing(who).pay(cluster_id, dollars, **options)
+
+    @_verb("distribute('MINE')")
+    def distribute(self, cluster_id: ClusterName, who: object = None) -> Order:
+        return self._signing(who).distribute(cluster_id)
+
+    @_verb("report_hour('MINE', uptime=1, utilisation=0.75)")
+    def report_hour(self, cluster_id: ClusterName, **figures: Any) -> None:
+        start = self._reading().report_hour(cluster_id, **figures)
+        self._print(f"Reported the hour from {utc(int(start.timestamp()))}.")
+
+    @_verb("advance(days=2)")
+    def advance(self, **period: float) -> None:
+        self._reading().advance(**period)
+
+    @_verb("fund('TEST::4')")
+    def fund(self, who: object = None, dollars: Amount = 10_000) -> None:
+        self._reading().fund(self._address(who), dollars)
 
     # -- clusters and income -----------------------------------------------------------------------
 
@@ -463,6 +500,8 @@ class InvestorConsole:
                         return result_of(found if isinstance(found, Printout) else found.printout)
             except UnknownCluster as error:
                 self._print(f"{error.message}: clusters() lists all clusters", "red")
+            except OtherLocalChain as error:
+                self._print(local_network.how_to_connect(self._directory) or error.message, "red")
             except click.Abort:
                 self._print("Nothing more was sent.", "red")
             except click.ClickException as error:
@@ -477,7 +516,7 @@ class InvestorConsole:
 
     def _print(self, text: str, style: str | None = None) -> None:
         # Without markup, because the text can contain user input.
-        self._output.print(text, style=style, markup=False, highlight=False)
+        self._output.print(text, style=style, markup=False, highlight=False, soft_wrap=True)
 
 
 def load_ipython_extension(shell: Any) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
 from typing import Final
 
 import click
@@ -10,7 +12,7 @@ from ape.cli import verbosity_option
 from rackstream.cli.legacy.spelling import NetworkCommand
 from rackstream.deployment import ape_project
 from rackstream.kit.cli import profiles
-from rackstream.kit.cli.connection import choose_connection
+from rackstream.kit.cli.connection import chain_id_of, choose_connection
 from rackstream.kit.cli.failures import reported
 from rackstream.types import LOCAL_CHAIN_ID
 
@@ -26,12 +28,14 @@ class _ConsoleCommand(NetworkCommand):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not any(word.partition("=")[0] in ("--network", "--help", "-h") for word in args):
             with reported():
-                if profiles.load().current is not None:
+                if profiles.load().current is not None or os.environ.get("RACKSTREAM_RPC_URL"):
                     chosen = choose_connection(
                         profile=None, rpc_url=None, network=None, deployments=None, account=None
                     )
                     ctx.meta[_DEPLOYMENTS] = chosen.deployments
-                    url, is_local = chosen.urls[0], chosen.chain_id == LOCAL_CHAIN_ID
+                    url = chosen.urls[0]
+                    chain_id = chosen.chain_id or asyncio.run(chain_id_of(chosen.urls))
+                    is_local = chain_id == LOCAL_CHAIN_ID
                     args = ["--network", f"ethereum:local:{url}" if is_local else url, *args]
         return super().parse_args(ctx, args)
 
@@ -52,9 +56,11 @@ def cli(code: str | None, account: str | None) -> None:
     """
     from ape_console._cli import console
 
+    from rackstream.console import local_network
     from rackstream.console.investor_verbs import InvestorConsole
 
     lines = code.replace("\\n", "\n").splitlines() if code else None
     deployments = click.get_current_context().meta.get(_DEPLOYMENTS)
+    local_network.prepare(deployments)
     verbs = InvestorConsole(deployments, account=account).verbs()
     console(extra_locals=dict(verbs), code=lines)

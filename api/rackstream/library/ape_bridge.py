@@ -42,15 +42,21 @@ def find_signer(alias: str) -> Signer:
     return signer_of(load_account(alias))
 
 
+def records_of(deployments: Path | str | None) -> str:
+    """Return the folder or URL of the deployment record, or else the default."""
+    return str(deployments or os.environ.get("RACKSTREAM_DEPLOYMENTS_DIR") or DIRECTORY)
+
+
 def ape_connection(deployments: Path | str | None, account: str | AccountAPI | None) -> Connection:
     """Build a connection from ape's current network and accounts. Profiles are ignored."""
-    url, deployments = node_url(), deployments or os.environ.get("RACKSTREAM_DEPLOYMENTS_DIR")
+    url = node_url()
+    records = records_of(deployments)
     return Connection(
         [url],
         connected_chain_id(),
-        str(deployments or DIRECTORY),
+        records,
         signer_of(account) if isinstance(account, AccountAPI) else account,
-        Connection.options_for(url, None if deployments is None else str(deployments)),
+        Connection.options_for(url, None if records == str(DIRECTORY) else records),
         find_signer,
         current,
         read_terms,

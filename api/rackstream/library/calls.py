@@ -35,7 +35,7 @@ from rackstream.option_names import spelled_as
 
 Action = Callable[[Run], Awaitable[None]]
 
-_log = logging.getLogger("rackstream")
+log = logging.getLogger("rackstream")
 
 
 class PausingRun(Run):
@@ -132,14 +132,14 @@ class Call:
         self._asked: asyncio.Future[None] = loop.events.create_future()
         self._answered: asyncio.Future[None] = loop.events.create_future()
         mode = Mode(yes=True, output=output or Console(quiet=True))
-        warn = partial(output.print, markup=False, soft_wrap=True) if output else _log.warning
+        warn = partial(output.print, markup=False, soft_wrap=True) if output else log.warning
         with loop.turn(), spelled_as("keywords"):
             work = perform(connection, mode, needs, action, warn, self._new_run)
             self._task = loop.events.create_task(work)
             self.resume()
         if output is None and needs.signer is None:
             for warning in self.run.warnings:
-                _log.warning(warning)
+                log.warning(warning)
 
     def _new_run(self, platform: Platform, connection: Connection, mode: Mode) -> Run:
         self.run = PausingRun(self._pause, platform, connection, mode)

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from rackstream.chain.deployments import DIRECTORY
-from rackstream.chain.signer import KeySigner, Signer
 from rackstream.errors import ConfigurationError, Malformed
 from rackstream.features.notices.reader import read_terms
 from rackstream.features.platform import deploy_command
@@ -122,7 +121,7 @@ def _connection(node: Any, account: object, deployments: str | Path | None) -> C
         if node is not node.network_manager.active_provider:
             raise ConfigurationError("this provider is not the one that ape is connected to")
         with library_errors():
-            return replace(ape_connection(folder, None), account=_signer(account))
+            return replace(ape_connection(folder, None), account=values.signer(account))
     if _as_web3(node) is not None:
         node = str(getattr(node.provider, "endpoint_uri", None) or "ipc://")
     if not isinstance(node, str | None):
@@ -135,23 +134,12 @@ def _connection(node: Any, account: object, deployments: str | Path | None) -> C
         deployments=folder,
         account=None,
     )
-    return replace(chosen, account=_signer(account) or chosen.account, read_notices=read_terms)
+    return replace(
+        chosen, account=values.signer(account) or chosen.account, read_notices=read_terms
+    )
 
 
 def _as_web3(node: object) -> Web3 | None:
     # Avoid importing web3, which takes a second. A caller with a Web3 has imported it.
     web3 = sys.modules.get("web3")
     return node if web3 and isinstance(node, web3.Web3) else None
-
-
-def _signer(account: Any) -> str | Signer | None:
-    if account is None or isinstance(account, str | Signer):
-        return account
-    if hasattr(account, "alias"):
-        from rackstream.deployment.network import signer_of
-
-        return signer_of(account)
-    if hasattr(account, "key"):
-        return KeySigner(Address(account.address), lambda: bytes(account.key))
-    # The value is not shown, because it could be a private key.
-    raise Malformed("account", type(account), "an alias, an eth-account or an ape account")

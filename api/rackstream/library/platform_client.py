@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
 from rackstream.kit.cli.run import Run
+from rackstream.library import values
 from rackstream.library.contracts import find_contract
 from rackstream.library.investing import InvestingVerbs
+from rackstream.library.operating import OperatingVerbs
 from rackstream.library.reading import ReadingVerbs
 from rackstream.library.runner import Runner
+from rackstream.library.shortcuts import ShortcutVerbs
 from rackstream.library.values import ClusterName
 
 if TYPE_CHECKING:
@@ -17,7 +21,7 @@ if TYPE_CHECKING:
     from web3.contract import Contract
 
 
-class PlatformClient(ReadingVerbs, InvestingVerbs):
+class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, ShortcutVerbs):
     """A connection to one platform. Threads can share it: their calls run one after another."""
 
     def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:
@@ -33,6 +37,11 @@ class PlatformClient(ReadingVerbs, InvestingVerbs):
     def close(self) -> None:
         """Close the connection, and discard the orders that were not sent."""
         self._runner.close()
+
+    def as_account(self, account: object) -> PlatformClient:
+        """Open a second connection to this platform, which signs as `account`."""
+        connection = replace(self._runner.connection, account=values.signer(account))
+        return PlatformClient(Runner(connection), self._web3)
 
     @cached_property
     def address(self) -> str:

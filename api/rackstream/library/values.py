@@ -16,11 +16,12 @@ from functools import wraps
 from pathlib import Path
 from typing import Any, ParamSpec, Protocol, TypeVar
 
+from rackstream.chain.signer import KeySigner, Signer
 from rackstream.domain.amounts import parse_amount, parse_quantity
 from rackstream.domain.signing.codec import parse_address, reference_of
 from rackstream.errors import InvalidInput, Malformed, OutOfRange, RackstreamError
 from rackstream.formatting import parse_utc
-from rackstream.kit.cli.accounts import find_signer
+from rackstream.kit.cli.accounts import alias_of, find_signer
 from rackstream.option_names import spelled_as
 from rackstream.types import Address
 
@@ -73,7 +74,8 @@ def keywords(
             for spelling, value in given.items():
                 name = aliases.get(spelling, spelling.replace("-", "_"))
                 is_required = name in known and known[name].default is inspect.Parameter.empty
-                if _is_absent(value) and not is_required:
+                is_switch = name in known and known[name].default is True
+                if _is_absent(value) and not (is_required or is_switch):
                     continue
                 if name not in known:
                     raise _unknown_keyword(verb.__name__, name, list(known))
@@ -149,6 +151,22 @@ def address(name: str, value: object) -> Address:
         if typed.lower().startswith("0x"):
             return parse_address(typed, name)
         return find_signer(typed).address
+
+
+def signer(account: Any) -> str | Signer | None:
+    """Convert an account that signs to its alias, or to a signer. Raises Malformed."""
+    if isinstance(account, str):
+        return alias_of(account) or account
+    if account is None or isinstance(account, Signer):
+        return account
+    if hasattr(account, "alias"):
+        from rackstream.deployment.network import signer_of
+
+        return signer_of(account)
+    if hasattr(account, "key"):
+        return KeySigner(Address(account.address), lambda: bytes(account.key))
+    # The value is not shown, because it could be a private key.
+    raise Malformed("account", type(account), "an alias, an eth-account or an ape account")
 
 
 def time(name: str, value: object) -> int:

@@ -20,39 +20,22 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-from typing import Final
 
-from rackstream.archive.files import Archive, open_archive
 from rackstream.chain import deployments
-from rackstream.chain.deployments import Deployment
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import reporter_registry_domain
-from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.reports import possession_message
 from rackstream.errors import ConfigurationError
-from rackstream.keys import RemoteKey
 from rackstream.oracle import preflight
 from rackstream.oracle.app import create_app
+from rackstream.oracle.assembly import load_accounts, load_archive, load_deployment, open_reporter
 from rackstream.oracle.relay import Relay, create_relay_app
-from rackstream.oracle.reporter import Reporter
 from rackstream.oracle.worker import IngestWorker, create_worker_app
 from rackstream.service.preflight import findings
-from rackstream.service.transactions.remote_signer import RemoteSigner
-from rackstream.service.transactions.signers import LocalSigner, SigningAccount
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import exit_status, load_settings, service_parser
 from rackstream.settings import OracleSettings, load
-from rackstream.store.embedded import database_of
-
-_CONTRACTS: Final = (
-    "MetricsOracle",
-    "ClusterRegistry",
-    "RelatedParties",
-    "Waterfall",
-    "InferencePayments",
-    "X402Settler",
-)
 
 
 def main() -> int:
@@ -99,9 +82,9 @@ def _check() -> int:
     request_log.configure("error")
     try:
         settings = load(OracleSettings)
-        deployment = _deployment(settings)
-        _archive(settings)
-        signer, transmitter = _accounts(settings)
+        deployment = load_deployment(settings)
+        load_archive(settings)
+        signer, transmitter = load_accounts(settings)
         schedule = settings.rule_schedule(deployment.switch_overs)
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
@@ -110,44 +93,12 @@ def _check() -> int:
 
 
 def _prove_possession(settings: OracleSettings, operator: str) -> int:
-    signer, _ = _accounts(settings)
+    signer, _ = load_accounts(settings)
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     domain = reporter_registry_domain(settings.chain_id, deployment.address_of("ReporterRegistry"))
     owner = parse_address(operator, "operator")
     print(to_hex(asyncio.run(signer.sign(possession_message(domain, owner, signer.address)))))
     return 0
-
-
-def _deployment(settings: OracleSettings) -> Deployment:
-    """Load the deployment record. Raises ConfigurationError if it lacks a required contract."""
-    deployment = deployments.load(settings.deployments_dir, settings.chain_id)
-    for name in _CONTRACTS:
-        deployment.address_of(name)
-    deployment.stablecoin_address()
-    return deployment
-
-
-def _archive(settings: OracleSettings) -> Archive | None:
-    """Open the configured archive, if any. Raises ConfigurationError."""
-    return open_archive(settings.archive, settings.archive_keys()) if settings.archive else None
-
-
-def _accounts(settings: OracleSettings) -> tuple[SigningAccount, SigningAccount]:
-    """Load the accounts that sign reports and send transactions. Raises KeyRefused."""
-    signer = _account(settings.signing_key(), settings)
-    key = settings.transmitting_key()
-    return signer, signer if key is None else _account(key, settings)
-
-
-def _account(key: Signer | RemoteKey, settings: OracleSettings) -> SigningAccount:
-    if isinstance(key, Signer):
-        return LocalSigner(key)
-    return RemoteSigner(
-        key.url,
-        key.address,
-        timeout_seconds=settings.signer_timeout_s,
-        certificate_file=settings.signer_certificate_file,
-    )
 
 
 def _relay(reporter: str, address: str) -> int:
@@ -165,23 +116,13 @@ def _work(settings: OracleSettings) -> int:
     if settings.database_url is None:
         raise ConfigurationError("a worker needs the reporter's RACKSTREAM_ORACLE_DATABASE_URL")
     request_log.configure(settings.log_level)
-    worker = IngestWorker(settings, _deployment(settings), settings.database_url)
+    worker = IngestWorker(settings, load_deployment(settings), settings.database_url)
     with listen(settings.host, settings.port) as listening:
         return serve(create_worker_app(worker), listening, worker.run)
 
 
 def _serve(settings: OracleSettings) -> int:
-    signer, transmitter = _accounts(settings)
-    request_log.configure(settings.log_level, reporter=signer.address)
-    deployment = _deployment(settings)
-    schedule = settings.rule_schedule(deployment.switch_overs)
-    archive = _archive(settings)
-    name = f"reporter_{signer.address[2:].lower()}"
-    with (
-        listen(settings.host, settings.port) as listening,
-        database_of(settings.database_url, settings.data_dir, name) as url,
-    ):
-        reporter = Reporter(settings, signer, transmitter, deployment, schedule, archive, url)
+    with listen(settings.host, settings.port) as listening, open_reporter(settings) as reporter:
         return serve(create_app(reporter), listening, reporter.run)
 
 

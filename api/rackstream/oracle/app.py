@@ -1,12 +1,24 @@
-"""Builds the reporter's web application."""
+"""Builds the reporter's web application.
+
+`rackstream oracle` serves it. `uvicorn rackstream.oracle.app:app` does too, with the same
+variables, but without the time limits for slow clients. Run one worker only.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import asyncio
+import signal
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from functools import partial
 from typing import Final
 
+import structlog
 from fastapi import FastAPI
 
+from rackstream.concurrency import cancel
+from rackstream.errors import ConfigurationError
+from rackstream.oracle.assembly import open_reporter
 from rackstream.oracle.http.lease_routes import leases
 from rackstream.oracle.http.manifest_routes import manifests
 from rackstream.oracle.http.node_routes import nodes
@@ -17,6 +29,7 @@ from rackstream.oracle.http.sample_routes import BATCH_DEFINITIONS, samples
 from rackstream.oracle.http.shard_routes import shards
 from rackstream.oracle.reporter import Reporter
 from rackstream.service.web.application import make_app
+from rackstream.settings import OracleSettings, load
 
 _DESCRIPTION: Final = """
 One of the independent reporters that measure Rackstream's GPU clusters.
@@ -41,7 +54,8 @@ _TAGS: Final[list[Mapping[str, str]]] = [
 ]
 
 
-def create_app(reporter: Reporter) -> FastAPI:
+def create_app(reporter: Reporter | None = None) -> FastAPI:
+    """Build the application. Without `reporter`, it runs one from the environment's settings."""
     app = make_app(
         title="Rackstream reporter",
         summary="Accepts signed GPU samples; serves agreed figures and their proofs.",
@@ -62,4 +76,36 @@ def create_app(reporter: Reporter) -> FastAPI:
         definitions=BATCH_DEFINITIONS,
     )
     app.state.reporter = reporter
+    if reporter is None:
+        try:
+            app.router.lifespan_context = partial(_running_reporter, load(OracleSettings))
+        except ConfigurationError as error:
+            raise SystemExit(
+                f"{error.message}\n`rackstream oracle --help` lists the variables."
+                " `rackstream local` starts a reporter with a chain of its own."
+            ) from None
     return app
+
+
+@asynccontextmanager
+async def _running_reporter(settings: OracleSettings, app: FastAPI) -> AsyncIterator[None]:
+    with open_reporter(settings) as app.state.reporter:
+        work = asyncio.create_task(app.state.reporter.run())
+        work.add_done_callback(_stop_server_after_failure)
+        try:
+            yield
+        finally:
+            await cancel(work)
+
+
+def _stop_server_after_failure(work: asyncio.Task[None]) -> None:
+    if not work.cancelled():
+        structlog.get_logger(__name__).error("failed", exc_info=work.exception())
+        signal.raise_signal(signal.SIGTERM)
+
+
+def __getattr__(name: str) -> FastAPI:
+    """Build `app` only when a server asks for it, so that an import needs no settings."""
+    if name != "app":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return create_app()

@@ -12,7 +12,9 @@ from pydantic import Field, ValidationInfo, field_validator, model_validator
 from pydantic_core import PydanticKnownError
 from pydantic_settings import NoDecode
 
+from rackstream.config_files import read_text
 from rackstream.domain.attestation.promise import split_name
+from rackstream.errors import ConfigurationError, Malformed
 from rackstream.settings.common import (
     Account,
     ClockKind,
@@ -30,6 +32,8 @@ from rackstream.types import (
     UINT64_MAX,
 )
 
+_MIN_TOKEN_CHARS = 16
+
 
 class BillableKind(StrEnum):
     BUSY = "busy"
@@ -40,6 +44,7 @@ class SourceKind(StrEnum):
     NVML = "nvml"
     DCGM = "dcgm"
     AMD = "amd"
+    PUSH = "push"
     TRACE = "trace"
     SELF_MADE = "self-made"
 
@@ -66,7 +71,8 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     source: SourceKind
     """The source of samples: nvml (NVIDIA's library), dcgm (NVIDIA's dcgm-exporter), amd (AMD's
-    Device Metrics Exporter), trace (a recording) or self-made (a generated recording).
+    Device Metrics Exporter), push (readings that your monitoring posts to PORT), trace (a
+    recording) or self-made (a generated recording).
     """
 
     data_dir: Path
@@ -102,6 +108,10 @@ class AgentSettings(DirectorySettings, KeySettings):
     amd_url: str = "http://127.0.0.1:5000/metrics"
     """URLs of the metrics of all AMD Device Metrics Exporters to read, separated by commas."""
 
+    push_token_file: Path | None = None
+    """File with the token that each post of readings must bring. Required for the source push,
+    except on the local chain."""
+
     trace: Path | None = None
     """File with the recorded trace: CSV or .xlsx (docs/files.md)."""
 
@@ -130,7 +140,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Power of an idle GPU in a trace. Power rises linearly with use, up to PEAK_WATTS."""
 
     peak_watts: int = Field(700, ge=1, le=100_000)
-    """Power of a fully used GPU in a trace, in watts."""
+    """Power of a fully used GPU, in watts. The source push refuses more than 1.25 times this."""
 
     billable: BillableKind | None = None
     """Which GPU time counts as billable: busy (all busy time) or none. Default: busy for a trace,
@@ -162,7 +172,8 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Address on which the health endpoints listen."""
 
     port: int | None = Field(None, ge=1, le=65_535)
-    """Port of the health endpoints `/livez` and `/readyz`. By default, they are not served."""
+    """Port of the health endpoints `/livez` and `/readyz`, and of posted readings. By default,
+    nothing is served."""
 
     retention_hours: int = Field(168, ge=24, le=24 * 365)
     """Hours to keep a batch that a reporter has not accepted. After that, it is dropped."""
@@ -186,6 +197,22 @@ class AgentSettings(DirectorySettings, KeySettings):
     def exporter_urls(self) -> tuple[str, ...]:
         """The URLs of the metrics exporters, used if `source` is `dcgm` or `amd`."""
         return comma_separated(self.amd_url if self.source is SourceKind.AMD else self.dcgm_url)
+
+    def push_token(self) -> str | None:
+        """Read the token for posted readings, if one is set. Raises ConfigurationError."""
+        if self.push_token_file is None:
+            return None
+        try:
+            token = read_text(self.push_token_file).strip()
+        except Malformed as error:
+            raise ConfigurationError(f"the push token cannot be read: {error}") from None
+        if len(token) < _MIN_TOKEN_CHARS:
+            raise ConfigurationError(
+                f"the token in {self.push_token_file} has {len(token)} characters, and needs"
+                f" {_MIN_TOKEN_CHARS}: `openssl rand -hex 32` makes one",
+                limit=_MIN_TOKEN_CHARS,
+            )
+        return token
 
     @field_validator("reporters")
     @classmethod
@@ -221,6 +248,21 @@ class AgentSettings(DirectorySettings, KeySettings):
             )
         if self.idle_watts > self.peak_watts:
             raise ValueError(f"idle {self.idle_watts} W is above peak {self.peak_watts} W")
+        return self
+
+    @model_validator(mode="after")
+    def _can_take_posts(self) -> Self:
+        if self.source is not SourceKind.PUSH:
+            return self
+        if not self.gpus or self.port is None:
+            raise ValueError(
+                "the source push needs RACKSTREAM_AGENT_GPUS and RACKSTREAM_AGENT_PORT"
+            )
+        if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
+            raise ValueError(
+                "holders pay for the posted watts, so the source push needs a token: set"
+                " RACKSTREAM_AGENT_PUSH_TOKEN_FILE"
+            )
         return self
 
     @model_validator(mode="after")

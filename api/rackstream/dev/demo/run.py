@@ -183,7 +183,6 @@ class _Run:
         with postgres.starting(self._supervisor, DATABASES, migration, is_disposable=True):
             opened = run_stopped_by_signals(self._open())
         stack = ServiceProcesses(
-            opened,
             self._supervisor,
             launcher,
             workspace,
@@ -199,10 +198,10 @@ class _Run:
                 expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
             )
             meanwhile.submit(import_module, "matplotlib.figure")
-            self._start_services(stack)
+            self._start_services(stack, opened)
         # These objects live until the end, so the garbage collector can skip them.
         gc.freeze()
-        scenario, end, way = run_stopped_by_signals(self._perform(stack))
+        scenario, end, way = run_stopped_by_signals(self._perform(stack, opened))
         return DemoResult(
             scenario=scenario,
             trace=trace,
@@ -243,8 +242,9 @@ class _Run:
         self._anvil.checkpoint()
         return opened
 
-    def _start_services(self, stack: ServiceProcesses) -> None:
-        display, telemetry = self._display, self._recording.telemetry(stack.opened)
+    def _start_services(self, stack: ServiceProcesses, opened: LocalCluster) -> None:
+        display = self._display
+        telemetry = self._recording.telemetry(opened)
         task = display.task("starting the services", 3)
         with stack.starting_gateway(self._gateway, None):
             stack.start_reporters()
@@ -253,8 +253,11 @@ class _Run:
             display.step(task, f"{len(telemetry.agents)} agents")
         display.step(task, "reporters, agents and gateway")
 
-    async def _perform(self, stack: ServiceProcesses) -> tuple[DemoScenario, Ending, PaymentTrace]:
-        opened, display, trace = stack.opened, self._display, self._recording.trace
+    async def _perform(
+        self, stack: ServiceProcesses, opened: LocalCluster
+    ) -> tuple[DemoScenario, Ending, PaymentTrace]:
+        display = self._display
+        trace = self._recording.trace
         async with (
             actors_on(self._anvil, self._supervisor, self._records) as actors,
             httpx.AsyncClient(transport=FastTransport()) as http,

@@ -5,16 +5,12 @@ The first twenty are also ape's test accounts. Services use later ones.
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import cache, cached_property
+from functools import cached_property
 
-from coincurve import PrivateKey
-
-from rackstream.dev.localnet.anvil import MNEMONIC
 from rackstream.domain.signing.signatures import Signer
+from rackstream.keys import well_known_key
 from rackstream.types import Address
 
 DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = range(7)
@@ -29,22 +25,6 @@ MAX_AGENTS = 10
 WITH_GAS = 40
 """The number of accounts that Anvil funds with gas, starting at index 0."""
 
-_HARDENED = 1 << 31
-
-
-@cache
-def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
-    """Derive the private key and chain code at a derivation path (BIP-39, BIP-32). eth_account
-    could do this, but importing it would take longer than setting up the whole chain."""
-    if not path:
-        seed = hashlib.pbkdf2_hmac("sha512", MNEMONIC.encode(), b"mnemonic", 2_048)
-        digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
-        return PrivateKey(digest[:32]), digest[32:]
-    key, code = _node(path[:-1])
-    parent = b"\0" + key.secret if path[-1] >= _HARDENED else key.public_key.format()
-    digest = hmac.digest(code, parent + path[-1].to_bytes(4), "sha512")
-    return key.add(digest[:32]), digest[32:]
-
 
 @dataclass(frozen=True)
 class Account:
@@ -55,7 +35,7 @@ class Account:
 
     @cached_property
     def key(self) -> bytes:
-        return _node((44 + _HARDENED, 60 + _HARDENED, _HARDENED, 0, self.index))[0].secret
+        return well_known_key(self.index)
 
     @cached_property
     def signer(self) -> Signer:

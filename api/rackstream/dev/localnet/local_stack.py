@@ -15,6 +15,7 @@ report the hours between the runs as downtime, in the background.
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, aclosing, contextmanager, suppress
@@ -27,6 +28,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from rackstream.chain import deployments
+from rackstream.chain.record import local_urls
 from rackstream.dev.localnet import cluster_setup, dev_accounts, saved_run
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused
 from rackstream.dev.localnet.anvil_installation import ensure_anvil
@@ -177,7 +179,6 @@ class _Run:
         with _database(options, self._supervisor, launcher, ending, self._now) as database_url:
             opened, run = run_stopped_by_signals(self._set_up())
         stack = ServiceProcesses(
-            opened,
             self._supervisor,
             launcher,
             options.workspace,
@@ -356,7 +357,11 @@ class _Run:
         return replace(run, own=own)
 
     def _announce(self, opened: LocalCluster, run: SavedRun, stack: ServiceProcesses) -> None:
-        options, url = self._options, self._node.url
+        options = self._options
+        url = self._node.url
+        reporters = [endpoint.url for endpoint in stack.reporters]
+        command = shlex.join(["rackstream", "up", "--out", str(options.workspace.output)])
+        local_urls.save(options.deployments, local_urls.LocalUrls(url, reporters, command))
         if options.sale is not None and run.own is not None:
             local_profile(opened.chain_id, url, options.deployments, self._web.url)
             lines = sale_screen(options.sale, run.own, self._gateway, self._web.url, _TRIAL)

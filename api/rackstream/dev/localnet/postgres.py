@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import psycopg
 from psycopg.sql import SQL, Composed, Identifier
 from sqlalchemy import make_url
@@ -13,24 +15,27 @@ from rackstream.kit.processes import ProcessFailure
 class ExternalPostgres:
     """Temporary databases on an existing server. Their names start with `prefix`."""
 
-    def __init__(self, url: str, prefix: str) -> None:
+    def __init__(self, url: str, prefix: str, template: str = "template1") -> None:
         """Check the connection. Raises ProcessFailure if the server does not answer.
 
         `url` can name any database on the server. Its user must be allowed to create databases.
         """
         self._server = make_url(url).set(drivername="postgresql")
         self._prefix = prefix
-        self._made: list[str] = []
+        self._template = template
+        self._made: set[str] = set()
         try:
             self._execute(SQL("select 1"))
         except psycopg.Error as error:
             raise ProcessFailure(StoreUnavailable(str(error)).message) from error
 
     def url(self, database: str) -> str:
-        """Create a database and return its SQLAlchemy URL."""
+        """Return a database's SQLAlchemy URL. A missing one is created as a copy of `template`."""
         name = f"{self._prefix}_{database}"
-        self._execute(SQL("create database {}").format(Identifier(name)))
-        self._made.append(name)
+        creation = SQL("create database {} template {}")
+        with suppress(psycopg.errors.DuplicateDatabase):
+            self._execute(creation.format(Identifier(name), Identifier(self._template)))
+        self._made.add(name)
         address = self._server.set(drivername="postgresql+psycopg", database=name)
         return address.render_as_string(hide_password=False)
 

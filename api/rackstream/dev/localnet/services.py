@@ -13,13 +13,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from rackstream.chain.deployments import load as load_record
 from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import (
     IDLE_WATTS,
     INFERENCE_FUNDS_USD6,
     MAX_WATTS,
-    LocalCluster,
 )
 from rackstream.dev.localnet.customers.request_plan import MAX_TOKENS
 from rackstream.dev.localnet.dev_accounts import Account
@@ -36,13 +36,14 @@ from rackstream.kit.processes import (
     is_answering,
     service_environment,
 )
+from rackstream.types import LOCAL_CHAIN_ID
 
 HOST = "127.0.0.1"
 
 _READY_PATIENCE_SECONDS = 90.0
 
 _MIN_REPORTER_POLL_MS = 120
-"""Reporters poll the chain at most once in this many milliseconds. Batches and proposals are not
+"""Several reporters poll the chain at most this often, in ms. Batches and proposals are not
 delayed by this limit, because their arrival triggers an immediate read."""
 
 
@@ -155,7 +156,6 @@ class ServiceProcesses:
 
     def __init__(
         self,
-        opened: LocalCluster,
         supervisor: Supervisor,
         launcher: Launcher,
         workspace: Workspace,
@@ -167,7 +167,6 @@ class ServiceProcesses:
         poll_ms: int,
     ) -> None:
         """`database_url` returns the URL of a database by its name."""
-        self.opened = opened
         self.reporters = tuple(
             map(Endpoint, dev_accounts.REPORTERS, dev_accounts.TRANSMITTERS, reporter_ports)
         )
@@ -202,7 +201,7 @@ class ServiceProcesses:
             self._until_working(programs[-1], gateway.url)
 
     @contextmanager
-    def starting_web(self, web: WebOptions, gateway: GatewayOptions) -> Iterator[None]:
+    def starting_web(self, web: WebOptions, gateway: GatewayOptions | None) -> Iterator[None]:
         """Start the web server. It starts up while the `with` block runs, and is ready when it
         ends."""
         program = self._web(web, gateway)
@@ -258,16 +257,17 @@ class ServiceProcesses:
             for program in programs:
                 self._supervisor.add(program)
 
-    def _web(self, web: WebOptions, gateway: GatewayOptions) -> Program:
+    def _web(self, web: WebOptions, gateway: GatewayOptions | None) -> Program:
         values = {
             "DEPLOYMENTS_DIR": str(self.deployments),
             "DATABASE_URL": self._database_url("web"),
             "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
-            "GATEWAY_URL": gateway.url,
             "ADMISSIONS_URL": self.admissions_url,
             "HOST": HOST,
             "PORT": str(web.port),
         }
+        if gateway is not None:
+            values["GATEWAY_URL"] = gateway.url
         # A run that an earlier release started has no documents.
         if web.documents.is_dir():
             values["DOCUMENTS_DIR"] = str(web.documents)
@@ -288,7 +288,7 @@ class ServiceProcesses:
             "PORT": str(endpoint.port),
             "PEERS": peers,
             "TRANSMITTER_KEY": "0x" + endpoint.transmitter.key.hex(),
-            "POLL_MS": str(max(self._poll_ms, _MIN_REPORTER_POLL_MS)),
+            "POLL_MS": str(max(self._poll_ms, _MIN_REPORTER_POLL_MS) if peers else self._poll_ms),
             "LOG_LEVEL": "info",
         }
         # /livez is enough: after a restart the reporter itself waits for chain and database.
@@ -298,7 +298,7 @@ class ServiceProcesses:
         agent = telemetry.agents[number]
         values = {
             "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
-            "ORACLE": self.opened.oracle,
+            "ORACLE": load_record(self.deployments, LOCAL_CHAIN_ID).address_of("MetricsOracle"),
             "CLUSTER_ID": str(telemetry.gpus.cluster_id),
             "DATA_DIR": str(self._folder / agent.name),
             "SOURCE": "self-made" if telemetry.trace is None else "trace",
@@ -373,7 +373,7 @@ class ServiceProcesses:
     ) -> Program:
         prefix = f"RACKSTREAM_{module.upper()}_"
         environment = service_environment(
-            RACKSTREAM_CHAIN_ID=str(self.opened.chain_id),
+            RACKSTREAM_CHAIN_ID=str(LOCAL_CHAIN_ID),
             RACKSTREAM_RPC_URL=self._rpc_url,
             RACKSTREAM_CLOCK="chain",
             **({f"{prefix}KEY": "0x" + account.key.hex()} if account else {}),

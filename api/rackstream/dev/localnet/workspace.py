@@ -60,7 +60,7 @@ def clearing(folder: Path) -> Iterator[None]:
 
 
 @contextmanager
-def claimed(workspace: Workspace) -> Iterator[None]:
+def claimed(workspace: Workspace, folder_option: str = "--out") -> Iterator[None]:
     """Lock the workspace for this command, and stop a database that an earlier run left behind.
 
     Raises ProcessFailure if another command uses the workspace.
@@ -72,7 +72,7 @@ def claimed(workspace: Workspace) -> Iterator[None]:
         except BlockingIOError:
             raise ProcessFailure(
                 f"another command is running in {workspace.output}: stop it, or use another folder"
-                " (--out)"
+                f" ({folder_option})"
             ) from None
         leftover = workspace.state / "postgres"
         if (leftover / "postmaster.pid").exists():

@@ -265,12 +265,16 @@ _Bps = Annotated[StrictInt, Field(ge=0, le=BPS)]
 
 @with_config(ConfigDict(extra="forbid"))
 class SampleJson(TypedDict):
-    gpu: _Bytes32
-    atMs: _Uint64
-    busyBps: _Bps
-    billableBps: _Bps
-    energyMj: _Uint64
-    xid: Annotated[StrictInt, Field(ge=0, le=UINT16_MAX)]
+    """One GPU's state from `atMs` until its next sample."""
+
+    gpu: Annotated[_Bytes32, Field(description="Keccak-256 of the GPU's name in the manifest.")]
+    atMs: Annotated[_Uint64, Field(description="Unix milliseconds.")]
+    busyBps: Annotated[_Bps, Field(description="Busy time; 10,000 is all of it.")]
+    billableBps: Annotated[_Bps, Field(description="Time worked for customers, up to busyBps.")]
+    energyMj: Annotated[_Uint64, Field(description="A growing counter, in millijoules.")]
+    xid: Annotated[
+        StrictInt, Field(ge=0, le=UINT16_MAX, description="NVIDIA's error code; 0 for none.")
+    ]
 
 
 @with_config(ConfigDict(extra="forbid"))
@@ -278,16 +282,21 @@ class SampleBatchJson(TypedDict):
     """A signed batch in JSON."""
 
     clusterId: _Uint32
-    agent: str
-    sequence: _Uint64
-    throughMs: _Uint64
+    agent: Annotated[str, Field(description="The signer's address, as in the manifest.")]
+    sequence: Annotated[_Uint64, Field(description="Counts the agent's batches, from 1.")]
+    throughMs: Annotated[_Uint64, Field(description="All samples up to this time are now sent.")]
     energySource: Literal["metered", "modelled"]
     samples: Annotated[list[SampleJson], Field(max_length=MAX_BATCH_SAMPLES)]
-    signature: str
+    signature: Annotated[str, Field(description="EIP-712; r, s and v in hexadecimal.")]
 
 
 BATCH_ADAPTER: TypeAdapter[SampleBatchJson] = TypeAdapter(SampleBatchJson)
 """Validates the structure of a batch; services publish its JSON Schema."""
+
+_SIGNED_ONLY = (
+    "an agent's signature: a reporter takes only signed samples. Post plain readings to"
+    " /v1/readings of an agent with the source push, or of `rackstream local` (docs/oracle.md)"
+)
 
 _SAMPLE_FIELDS = itemgetter(*SampleJson.__annotations__)
 # This takes a third of the time of `Sample(…)`, whose constructor is written in Python.
@@ -309,6 +318,11 @@ def parse_batch(body: bytes) -> SignedBatch:
         first = error.errors(include_url=False, include_context=False)[0]
         if first["type"] == "too_long":
             raise Oversized("samples", len(first["input"]), MAX_BATCH_SAMPLES) from None
+        is_object = first["type"] in ("missing", "extra_forbidden") and len(first["loc"]) == 1
+        if is_object and b'"signature"' not in body:
+            raise Malformed("signature", None, _SIGNED_ONLY) from None
+        if first["type"] == "missing":
+            raise Malformed(".".join(map(str, first["loc"])), None, "a value") from None
         raise Malformed(
             ".".join(map(str, first["loc"])) or "body", first["input"], first["msg"]
         ) from None

@@ -171,6 +171,13 @@ def read(path: Path | None, changes: Sequence[str] = (), *, needs_gpus: bool = T
     Raises InvalidInput if the file is unreadable or invalid. The error lists all invalid values.
     """
     document = read_table(path) if path is not None else {}
+    return read_document(document, path, changes, needs_gpus=needs_gpus)
+
+
+def read_document(
+    document: dict[str, Any], path: Path | None, changes: Sequence[str], *, needs_gpus: bool
+) -> ClusterFile:
+    """Like `read`, for content that is already loaded. The changes are made in `document`."""
     spec = as_table(document.setdefault("spec", {}), "spec")
     for change in changes:
         key, equals, value = change.partition("=")

@@ -28,6 +28,11 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.formatting import utc
 from rackstream.types import Address
 
+GO_LIVE_TERMS = (
+    "Measuring and costs begin with the next full hour. Missing samples count as downtime.",
+    "No more shares can be issued.",
+)
+
 
 class CertificateMismatch(Incoherent):
     """An offered cluster has no certificate, or a directly issued cluster was given one."""
@@ -182,17 +187,15 @@ async def go_live(
     if (await platform.cluster(cluster_id)).status is ClusterStatus.LIVE:
         return Plan()
     text = f"Take cluster {cluster_id} live."
-    terms = [
-        "Measuring and costs begin with the next full hour. Missing samples count as downtime.",
-        "No more shares can be issued.",
-    ]
     if vehicle is None or certificate is None:
-        return Plan.of(platform.registry.step("goLive", cluster_id, text=text), terms=terms)
+        return Plan.of(platform.registry.step("goLive", cluster_id, text=text), terms=GO_LIVE_TERMS)
     certified = (
         f"You certify that the hardware of cluster {cluster_id} is installed, with the document"
         f" {to_hex(certificate)}."
     )
-    return Plan.of(vehicle.step("goLive", certificate, text=text), terms=[certified, *terms])
+    return Plan.of(
+        vehicle.step("goLive", certificate, text=text), terms=[certified, *GO_LIVE_TERMS]
+    )
 
 
 async def suspend(platform: Platform, sender: Address, cluster_id: int) -> Plan:

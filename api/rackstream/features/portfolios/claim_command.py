@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.errors import TransactionRefused
+from rackstream.errors import ContractReverted, TransactionRefused
 from rackstream.features.income.commands import income, owner_option
 from rackstream.formatting import price
 from rackstream.kit.cli.options import ID, Wallet
+from rackstream.option_names import uses_keywords
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -76,6 +78,26 @@ async def claim(
         raise TransactionRefused(claims.cannot_pay(refusals), value=owner)
     if not has_paid:
         run.say(f"{owner} has no income to claim", claims=[])
+        await _say_undistributed(run, shares, owner)
+
+
+async def _say_undistributed(
+    run: Run, shares: Mapping[ClusterId, ClusterShare], owner: Address
+) -> None:
+    """Point out income that a holder's clusters have received, but not passed on yet."""
+    from rackstream.features.income.reader import holders_part
+
+    for cluster_id, share in shares.items():
+        # A cluster that is not live cannot distribute.
+        with suppress(ContractReverted):
+            is_held = await share.read("balanceOf", owner) > 0
+            if is_held and (usd6 := await holders_part(run.platform, cluster_id)):
+                command = f"rackstream income distribute {cluster_id}"
+                step = f"distribute({cluster_id})" if uses_keywords() else command
+                run.say(
+                    f"Cluster {cluster_id} has {price(usd6)} for its holders. It streams to them"
+                    f" once anybody runs `{step}`."
+                )
 
 
 def _say_claims(

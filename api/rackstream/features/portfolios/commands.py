@@ -72,7 +72,7 @@ async def view(
         *(describe_cost(lease, epoch_at(now)) for lease in account.leases),
     ]
     held = schemas.positions_answer(valued, positions)
-    document = plain(portfolio_answer(at.block, page)) | {
+    document = plain(portfolio_answer(at.block, valued.page)) | {
         "valuation": schemas.valuation_answer(at.block, valuation),
         "notices": listed_notices(notices),
         "total": held.total,

@@ -164,6 +164,9 @@ async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
 
     await run.send(await reporters.schedule_set(run.platform, run.address, operators))
     await list_reporters.call(run)
+    run.warn(
+        "When the set is due, a keeper starts it. Without one: `rackstream reporter set activate`"
+    )
 
 
 @sets.sends("activate", signer="anybody")

@@ -117,11 +117,15 @@ async def issue(
         f"Issue {shares(sum(missing.values()))} shares of cluster {cluster_id} to"
         f" {counted(len(missing), 'wallet')}."
     )
-    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in missing.items()]
     return Plan.of(
         share.step("issue", list(missing), list(missing.values()), text=text),
-        terms=[*terms, "Issued shares cannot be taken back."],
+        terms=issue_terms(missing),
     )
+
+
+def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
+    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in amounts.items()]
+    return [*terms, "Issued shares cannot be taken back."]
 
 
 @dataclass(frozen=True)

@@ -80,6 +80,20 @@ def find_signer(alias: str) -> Signer:
     raise UnknownAccount(alias)
 
 
+def alias_of(address: str) -> str | None:
+    """Return a test account's alias, or None for any other address."""
+    if address not in WELL_KNOWN_ACCOUNTS:
+        return None
+    return f"TEST::{WELL_KNOWN_ACCOUNTS.index(address)}"
+
+
+def well_known_signer(address: Address) -> KeySigner | None:
+    """Return a test account's signer, or None for any other address."""
+    if address not in WELL_KNOWN_ACCOUNTS:
+        return None
+    return KeySigner(address, lambda: well_known_key(WELL_KNOWN_ACCOUNTS.index(address)))
+
+
 def decrypt(keystore: Path, passphrase: str) -> bytes:
     """Decrypt the private key in a keystore file. Raises KeyRefused."""
     from eth_account import Account

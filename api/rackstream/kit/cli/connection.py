@@ -33,9 +33,15 @@ _HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
 
 _WITHOUT_CONNECTION: Final = frozenset(
     {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
-    | {"application", "init", "apply", "serve", "status", "backup", "restore", "key"}
+    | {"application", "init", "apply", "serve", "status", "backup", "restore", "key", "local"}
 )
 """Commands that take no connection flags, so `complete_hints` must not append any to them."""
+
+_HOW_TO_ADMIT: Final = "Or a KYC provider admits it:"
+_ADMIT: Final = (
+    "rackstream investor admit --wallet ADDRESS --reference NAME --salt SECRET --country 528"
+    " --class retail"
+)
 
 _ReadTerms = Callable[[Platform, Sequence[int], Party | None], Awaitable[list[str]]]
 
@@ -75,6 +81,8 @@ class Connection:
         flags. Where `text` tells the user to apply for admission, add that page's URL."""
         if self.apply_url:
             text = text.replace(HOW_TO_APPLY, f"Apply at {self.apply_url}")
+        elif _HOW_TO_ADMIT not in text:
+            text = text.replace(HOW_TO_APPLY, f"{HOW_TO_APPLY} {_HOW_TO_ADMIT} `{_ADMIT}`")
 
         def completed(hint: re.Match[str]) -> str:
             if hint[2] in _WITHOUT_CONNECTION:

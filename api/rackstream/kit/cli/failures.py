@@ -49,7 +49,8 @@ def describe_error(error: BaseException) -> str | None:
     if isinstance(error, UnknownCluster):
         return f"{error.message}: `rackstream cluster list` shows all clusters"
     if isinstance(error, RackstreamError):
-        return redacted(str(error))
+        hint = getattr(error, "hint", None)
+        return redacted(str(error)) + (f"\nTry `{hint}`." if hint else "")
     if "ape" in sys.modules:
         from rackstream.deployment.network import own_error
 

@@ -27,11 +27,12 @@ from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Receipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ChainStuck, Conflict
-from rackstream.keys import refuse_well_known
+from rackstream.keys import WELL_KNOWN_ACCOUNTS, refuse_well_known
 from rackstream.kit.cli.connection import Connection, open_platform
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.safe_batch import write_batch
+from rackstream.kit.local_node import align_clock, give_gas, has_shortcuts
 from rackstream.kit.review import Review
 from rackstream.option_names import option, switch
 from rackstream.types import LOCAL_CHAIN_ID, Address, Signature
@@ -189,6 +190,9 @@ class Run(Observer):
         await self.accept(plan)
         if self._recheck is not None:
             await self._recheck()
+        if has_shortcuts(self.platform) and self._sender in WELL_KNOWN_ACCOUNTS:
+            # A plain Anvil funds only ten of the twenty test accounts.
+            await give_gas(self.platform.client, self._sender)
         self._do_first()
 
     async def accept(self, plan: Plan) -> None:
@@ -374,6 +378,8 @@ async def perform(
     platform = await open_platform(connection, needs.check, warn)
     run = new_run(platform, connection, mode)
     try:
+        if needs.check != "none" and has_shortcuts(platform):
+            await align_clock(platform, run.warn, is_reading=needs.signer is None)
         if needs.signer is not None and not mode.dry_run:
             await platform.client.catch_up()
             await run.wait_for_pending()

@@ -71,7 +71,11 @@ async def post_samples(request: Request) -> Response:
     At most 2 MiB and 10,000 samples. The signature is EIP-712, in the domain ("Rackstream Agent",
     "1", chain id, MetricsOracle): `SampleBatch(uint32 clusterId,address agent,uint64
     sequence,uint64 throughMs,uint8 energySource,bytes32 samplesRoot)`. Its signer must be
-    registered on chain for every GPU in the batch.
+    registered on chain for every GPU in the batch. `samplesRoot` is the root of OpenZeppelin's
+    standard Merkle tree over the samples; docs/oracle.md specifies it, with a program.
+
+    The example shows the format only, and is refused: a signature is valid for one deployment. To
+    post without signing, use `/v1/readings` of an agent with the source `push`.
 
     | status | `code` | cause |
     |---|---|---|

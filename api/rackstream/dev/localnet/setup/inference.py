@@ -20,6 +20,7 @@ from rackstream.features.payments import plans as payments
 from rackstream.features.payments.reader import find_model
 from rackstream.types import Address, ClusterId
 
+_OPERATOR = dev_accounts.account(dev_accounts.OPERATOR)
 _VALID_SECONDS = 10 * YEAR_SECONDS
 
 
@@ -44,13 +45,16 @@ async def authorise(actors: Actors, payer: Account, key: Account, limit_usd6: in
 
 
 async def sell_toy_model(
-    actors: Actors, cluster_id: ClusterId, price: Price, gateway: GatewayOptions
+    actors: Actors,
+    cluster_id: ClusterId,
+    price: Price,
+    gateway: GatewayOptions,
+    operator: Account = _OPERATOR,
 ) -> None:
     """Register the n-gram model with its royalty, and add it to the gateway's fleet file."""
     owner = dev_accounts.MODEL_OWNER
     if await find_model(actors.platform, owner.address, MODEL) is None:
         await actors.run(owner, payments.register_model, MODEL, ROYALTY_BPS)
-    operator = dev_accounts.account(dev_accounts.OPERATOR)
     signed = await sign_quote(actors, operator, cluster_id, MODEL, price, owner.address)
     server = fleet_file.Server(cluster_id, gateway.upstream_url, SLOTS, {MODEL: MODEL}, MODEL)
     fleet_file.put_quote(gateway.fleet, signed, server)

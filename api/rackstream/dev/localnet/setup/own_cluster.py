@@ -11,6 +11,7 @@ from pathlib import Path
 
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, USD, spec_of
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.saved_run import OwnCluster
 from rackstream.dev.localnet.services import Telemetry
 from rackstream.dev.localnet.setup import inference, offers
@@ -94,12 +95,14 @@ def telemetry_of(own: OwnCluster, state: Path) -> Telemetry:
     return Telemetry(gpus, [agent], trace, anchor_ms, True, model.idle_watts, model.max_watts)
 
 
-async def sell(actors: Actors, cluster_id: int, sale: Sale, fleet: Path) -> None:
+async def sell(
+    actors: Actors, cluster_id: int, sale: Sale, fleet: Path, operator: Account = _OPERATOR
+) -> None:
     """Sign a price quote for each model of the sale, and rewrite the gateway's fleet file."""
     cluster = ClusterId(cluster_id)
     names = {model.name: None for server in sale.servers for model in server.models}
     quotes = [
-        await inference.sign_quote(actors, _OPERATOR, cluster, name, sale.price) for name in names
+        await inference.sign_quote(actors, operator, cluster, name, sale.price) for name in names
     ]
     key = {"apiKeyFile": str(sale.key_file)} if sale.key_file else {}
     upstreams = [server.fleet_entry(cluster).to_json() | key for server in sale.servers]

@@ -57,7 +57,9 @@ async def add_market(actors: Actors) -> None:
 
 
 async def register_reporters(
-    actors: Actors, members: Sequence[Account] = dev_accounts.REPORTERS
+    actors: Actors,
+    members: Sequence[Account] = dev_accounts.REPORTERS,
+    admin: Account | int = dev_accounts.ORACLE_ADMIN,
 ) -> None:
     """Register the local reporters, and activate them as the oracle's reporter set."""
     platform, wanted = actors.platform, [member.address for member in members]
@@ -71,5 +73,5 @@ async def register_reporters(
             digest = await registry.read("possessionDigest", reporter.address, reporter.address)
             proof = reporter.signer.sign(digest)
             await actors.run(reporter, reporters.register, reporter.address, proof, bond_usd6)
-    await actors.run(dev_accounts.ORACLE_ADMIN, reporters.schedule_set, wanted)
-    await actors.run(dev_accounts.ORACLE_ADMIN, reporters.activate_set)
+    await actors.run(admin, reporters.schedule_set, wanted)
+    await actors.run(admin, reporters.activate_set)

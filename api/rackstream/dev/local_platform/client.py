@@ -1,0 +1,129 @@
+"""The connection that `rackstream.local` returns."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from rackstream.dev.local_platform.host import Host
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.clusters import gpu_manifests
+from rackstream.features.income.commands import HOURS_SHOWN
+from rackstream.features.notices.reader import read_terms
+from rackstream.features.shortcuts.hours import SimulatedAgent, local_reporters
+from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.kit.cli.connection import Connection
+from rackstream.kit.cli.run import Run
+from rackstream.library import results, values
+from rackstream.library.calls import log
+from rackstream.library.orders import Order
+from rackstream.library.platform_client import PlatformClient
+from rackstream.library.runner import Runner
+from rackstream.library.values import Amount, ClusterName
+from rackstream.types import LOCAL_CHAIN_ID, Epoch
+
+
+@dataclass(frozen=True)
+class Gateway:
+    """What an OpenAI client needs. The key belongs to a test customer with a balance."""
+
+    base_url: str
+    api_key: str
+    models: list[str]
+
+
+class LocalPlatform(PlatformClient):
+    """A `PlatformClient` that owns a local system. Print it to see the URLs.
+
+    Attributes:
+        accounts: The addresses of TEST::0 to TEST::19. `as_account` signs as one of them.
+        urls: The URLs of "chain", "reporter" and "readings", and of "pages" and "gateway" once they
+            are started.
+        deployments: The folder of the deployment record.
+    """
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self.accounts: list[str] = list(WELL_KNOWN_ACCOUNTS)
+        self.urls: dict[str, str] = host.call("urls")
+        self.deployments: Path = host.call("records")
+        connection = Connection(
+            urls=[self.urls["chain"]],
+            chain_id=LOCAL_CHAIN_ID,
+            deployments=str(self.deployments),
+            account="TEST::0",
+            read_notices=read_terms,
+        )
+        super().__init__(Runner(connection))
+
+    def __repr__(self) -> str:
+        return "\n".join(f"{name:9} {url}" for name, url in self.urls.items())
+
+    def close(self) -> None:
+        """Close the connection, and stop everything that `local` has started."""
+        try:
+            super().close()
+        finally:
+            self._host.close()
+
+    def check(self) -> None:
+        """Raise an error if the local system has stopped, or if one of its services keeps dying."""
+        self.urls = self._host.call("urls")
+
+    def start_pages(self) -> str:
+        """Serve the web pages, and return their URL."""
+        self._host.call("start_pages")
+        self.check()
+        return self.urls["pages"]
+
+    def start_gateway(
+        self,
+        cluster_id: ClusterName,
+        model_server: str | None = None,
+        *,
+        input_price: Amount = 3,
+        output_price: Amount = 15,
+    ) -> Gateway:
+        """Sell a cluster's inference. Each payment reaches the cluster within seconds.
+
+        `model_server` is the URL of an OpenAI-compatible server; the default is a built-in toy
+        model. The prices are dollars for a million tokens.
+        """
+        started = self._host.call(
+            "start_gateway",
+            cluster_id=self._runner.cluster_id(cluster_id),
+            model_server=model_server,
+            input_usd6=values.dollars("input_price", input_price),
+            output_usd6=values.dollars("output_price", output_price),
+        )
+        self.check()
+        return Gateway(**started)
+
+    def reset(self) -> None:
+        """Go back to an empty platform. Refused with a folder, or with a node of your own."""
+        self._host.call("reset")
+        self.check()
+
+    def uptime(self, cluster_id: ClusterName, hours: int = HOURS_SHOWN) -> results.Uptime:
+        """Read a cluster's availability, paid time and energy, with the hours that were skipped."""
+        return super().uptime(self._caught_up(cluster_id), hours)
+
+    def distribute(self, cluster_id: ClusterName) -> Order:
+        """Split a cluster's income, once the costs of the skipped hours are known."""
+        return super().distribute(self._caught_up(cluster_id))
+
+    def _caught_up(self, cluster: ClusterName) -> int:
+        """Wait until the reporter has posted all past hours, so that a script's results do not
+        depend on its speed. Returns the cluster's id."""
+        cluster_id = self._runner.cluster_id(cluster)
+
+        async def wait(run: Run) -> None:
+            platform = run.platform
+            await platform.cluster(cluster_id)
+            reporters = local_reporters(platform)
+            if reporters and gpu_manifests.is_submitted(reporters[0], cluster_id):
+                last = Epoch(epoch_at(await platform.now()) - 1)
+                await SimulatedAgent(platform, reporters, log.warning).wait_for(cluster_id, last)
+
+        self._runner.fetch(wait)
+        return cluster_id

@@ -1,0 +1,126 @@
+"""`rackstream local`: keeps `rackstream.local` running, with the user's cluster, until Ctrl-C."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from rackstream.kit.cli.nouns import PlainCommand
+from rackstream.kit.cli.options import InputFile
+
+if TYPE_CHECKING:
+    from rackstream.dev.local_platform.client import LocalPlatform
+
+_DEFAULTS = {"name": "My rack", "symbol": "MINE", "gpus": 8, "model": "H100"}
+_CHECK_SECONDS = 5
+
+
+def _holders(
+    _: click.Context, __: click.Parameter, texts: tuple[str, ...]
+) -> dict[str, str] | None:
+    holders = {}
+    for text in texts:
+        account, equals, shares = text.partition("=")
+        if not equals or account in holders:
+            raise click.BadParameter(f"{text!r}: give each account once, as in TEST::1=500")
+        holders[account] = shares
+    return holders or None
+
+
+@click.command(cls=PlainCommand)
+@click.argument("file", type=InputFile(), required=False)
+@click.option("--name", help="Of the cluster's share. Default: My rack.")
+@click.option("--symbol", help="Default: MINE. The GPUs are named MINE-0, MINE-1 and so on.")
+@click.option("--gpus", type=int, help="The number of GPUs. Default: 8.")
+@click.option("--model", help="Of the GPUs. It chooses rough costs. Default: H100.")
+@click.option(
+    "--holder",
+    "holders",
+    metavar="ACCOUNT=SHARES",
+    multiple=True,
+    callback=_holders,
+    help="Repeatable. Default: TEST::0 gets all shares.",
+)
+@click.option(
+    "--folder",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("out/local"),
+    show_default=True,
+    help="Keeps the chain. The next start resumes it.",
+)
+@click.option(
+    "--port",
+    type=int,
+    default=8600,
+    show_default=True,
+    help="Port for readings. The reporter and the chain use the next two.",
+)
+@click.option("--rpc-url", "node", metavar="URL", help="A running Anvil, instead of a new one.")
+@click.option("--pages", is_flag=True, help="Also serve the web pages.")
+@click.option("--gateway", is_flag=True, help="Also sell the cluster's inference.")
+@click.option("--model-server", metavar="URL", help="Sell this server's models, not a toy model.")
+def cli(
+    folder: Path,
+    port: int,
+    node: str | None,
+    pages: bool,
+    gateway: bool,
+    model_server: str | None,
+    **cluster: Any,
+) -> None:
+    """Run your own cluster on a local chain, with one reporter, until Ctrl-C.
+
+    FILE is a cluster's file, as `rackstream cluster template` prints it. Each post to the URL for
+    readings covers one hour.
+    """
+    from rackstream.dev.local_platform.starting import local
+    from rackstream.kit.processes import stopped_by_signals
+
+    given = {name: value for name, value in cluster.items() if value is not None}
+    click.echo("starting a chain and a reporter", err=True)
+    try:
+        with stopped_by_signals(), local(folder, node=node, port=port, quiet=True) as platform:
+            cluster_id = _open_cluster(platform, given)
+            if gateway or model_server:
+                started = platform.start_gateway(cluster_id, model_server)
+                click.echo(f"API key for {', '.join(started.models)}: {started.api_key}")
+            if pages:
+                platform.start_pages()
+            _announce(platform, folder)
+            while True:
+                time.sleep(_CHECK_SECONDS)
+                platform.check()
+    except KeyboardInterrupt:
+        click.echo("stopped; all processes have ended")
+
+
+def _open_cluster(platform: LocalPlatform, given: dict[str, Any]) -> int:
+    """Create the cluster, unless a resumed chain has one and the user has described none."""
+    from rackstream.features.shortcuts.hours import AGENT
+
+    live = [cluster for cluster in platform.clusters() if cluster.status == "live"]
+    if live and not given:
+        click.echo("\n".join(f"Cluster {cluster}" for cluster in live))
+        return live[0].id
+    described = given if "file" in given else _DEFAULTS | given
+    order = platform.create_cluster(**described, agent=AGENT)
+    for warning in order.warnings:
+        click.echo(warning, err=True)
+    outcome = order.send()
+    click.echo(outcome)
+    return int(outcome.details["clusterId"])
+
+
+def _announce(platform: LocalPlatform, folder: Path) -> None:
+    click.echo(f"\n{platform}\n\nIn a second terminal:")
+    if readings := platform.urls.get("readings"):
+        click.echo(f"""  curl {readings} -d '{{"gpu": "*", "utilisation": 0.75, "watts": 60}}'""")
+    click.echo(f"  cd {shlex.quote(str(folder))} && ape console")
+    records = shlex.quote(str(platform.deployments))
+    variables = f"RACKSTREAM_RPC_URL={platform.urls['chain']} RACKSTREAM_DEPLOYMENTS_DIR={records}"
+    click.echo(f"  export {variables}  # for other commands")
+    click.echo("\neverything is running; Ctrl-C stops it")

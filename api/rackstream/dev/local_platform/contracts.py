@@ -1,0 +1,99 @@
+"""Sends the transactions that set up `rackstream.local`. It adds only what the chain lacks."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.record import recording, verification
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, USD
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.services import GatewayOptions
+from rackstream.dev.localnet.setup import inference, own_cluster
+from rackstream.dev.localnet.setup.actors import Actors
+from rackstream.dev.localnet.setup.platform import register_reporters
+from rackstream.domain.payments.api_key import ApiKey
+from rackstream.domain.payments.prices import Price
+from rackstream.errors import KeyRefused
+from rackstream.features.payments import plans as payments
+from rackstream.features.platform import rollout
+from rackstream.features.shortcuts.accounts import find_officer
+from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.kit.local_node import align_clock, give_gas, require_shortcuts
+from rackstream.types import ClusterId
+
+_FOUNDER: Final = dev_accounts.account(dev_accounts.DEPLOYER)
+_REPORTER: Final = dev_accounts.REPORTERS[0]
+_CUSTOMER: Final = dev_accounts.CUSTOMERS[0]
+_SESSION: Final = dev_accounts.session_keys(1)[0]
+
+_FOUNDER_USD6: Final = 1_000_000 * USD
+
+
+async def set_up(actors: Actors) -> bool:
+    """Deploy the contracts, and register a reporter if there is none. Returns whether the chain's
+    only reporter is ours. Raises OtherLocalChain for a record that belongs elsewhere."""
+    platform = actors.platform
+    # The keys are public: this raises WrongChain unless the chain is a local one.
+    await platform.client.connect()
+    await verification.verify(platform, platform.record_path(), sources=False)
+    if not await rollout.has_roles(platform):
+        await _deploy(actors)
+    require_shortcuts(platform, "run a local platform")
+    await align_clock(platform, lambda _: None, is_reading=False)
+    reporters = list(await platform.oracle.read("reporters"))
+    if reporters:
+        return reporters == [_REPORTER.address]
+    admin = await _officer(actors, roles.ORACLE_ADMIN_ROLE)
+    for account in (admin, _REPORTER, dev_accounts.TRANSMITTERS[0]):
+        await give_gas(platform.client, account.address)
+    await register_reporters(actors, [_REPORTER], admin)
+    return True
+
+
+async def _deploy(actors: Actors) -> None:
+    await give_gas(actors.platform.client, _FOUNDER.address)
+    await recording.recover(actors.platform)
+    # The second provider is the pages' admission service.
+    providers = [_FOUNDER.address, dev_accounts.kyc_provider().address]
+    holders = replace(rollout.RoleHolders.all_to(_FOUNDER.address), kyc_providers=providers)
+    dispute_window_seconds = 0
+    await actors.run(_FOUNDER, rollout.deploy, holders, dispute_window_seconds)
+    await actors.fund(_FOUNDER, _FOUNDER_USD6)
+
+
+async def sell(
+    actors: Actors,
+    *,
+    cluster_id: ClusterId,
+    model_server: str | None,
+    price: Price,
+    gateway: GatewayOptions,
+) -> dict[str, object]:
+    """Sign the operator's prices, and fund a test customer. Returns a `Gateway`'s fields."""
+    await actors.platform.cluster(cluster_id)
+    operator = await _officer(actors, roles.over(roles.OPERATOR, cluster_id))
+    for account in (_CUSTOMER, dev_accounts.GATEWAY, dev_accounts.MODEL_OWNER):
+        await give_gas(actors.platform.client, account.address)
+    gateway.fleet.unlink(missing_ok=True)
+    if model_server is None:
+        await inference.sell_toy_model(actors, cluster_id, price, gateway, operator)
+        models = [MODEL]
+    else:
+        sale = own_cluster.find_sale([model_server], price, key_file=None)
+        await own_cluster.sell(actors, cluster_id, sale, gateway.fleet, operator)
+        models = [model.name for model in sale.servers[0].models]
+    await actors.fund(_CUSTOMER, INFERENCE_FUNDS_USD6)
+    await actors.run(_CUSTOMER, payments.deposit, INFERENCE_FUNDS_USD6)
+    await inference.authorise(actors, _CUSTOMER, _SESSION, INFERENCE_FUNDS_USD6)
+    key = ApiKey(_CUSTOMER.address, _SESSION.key).text()
+    return {"base_url": f"{gateway.url}/v1", "api_key": key, "models": models}
+
+
+async def _officer(actors: Actors, role: int) -> Account:
+    officer = await find_officer(actors.platform, role)
+    if officer is None:
+        raise KeyRefused(f"this needs a test account with the role “{roles.name_of(role)}”")
+    return dev_accounts.account(WELL_KNOWN_ACCOUNTS.index(officer.address))

@@ -1,0 +1,89 @@
+"""The folder of `rackstream.local`: its chain, its record, and the files for `ape console`."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from rackstream.atomic_files import write_atomically
+from rackstream.chain import deployments
+from rackstream.deployment.ape_project import DEFAULTS
+from rackstream.dev.localnet.anvil import Anvil, newest_block
+from rackstream.dev.localnet.workspace import Workspace, clear
+from rackstream.errors import ConfigurationError
+from rackstream.types import LOCAL_CHAIN_ID
+
+_MARK: Final = (
+    "# Written by rackstream.local at each start. Delete this line to keep your changes.\n"
+)
+
+_CONSOLE_EXTRAS: Final = "from rackstream.console.extras import ape_init_extras  # noqa: F401\n"
+
+
+@dataclass(frozen=True)
+class Folder:
+    """`path` may be the user's project, so the services' files stay in a subfolder. `records` is
+    the folder of the deployment record."""
+
+    path: Path
+    records: Path
+
+    @property
+    def workspace(self) -> Workspace:
+        return Workspace(self.path / "local-chain")
+
+    @property
+    def chain(self) -> Path:
+        return self.workspace.state / "anvil.json"
+
+    @property
+    def record(self) -> Path:
+        return deployments.path_of(self.records, LOCAL_CHAIN_ID)
+
+    @property
+    def _saved_record(self) -> Path:
+        """The record as it was at the chain's last checkpoint. Empty until the first one."""
+        return self.workspace.state / "record.json"
+
+    def prepare(self) -> None:
+        """Prepare the start of our own Anvil. After a crash, the record goes back to the last
+        checkpoint, as the chain does. Raises ConfigurationError rather than lose anything."""
+        if not self._saved_record.exists() and self.record.exists():
+            raise ConfigurationError(
+                f"{self.record} belongs to another chain. Choose another folder, or name that"
+                " chain's running node",
+                value=str(self.record),
+            )
+        if self._saved_record.exists() and (saved := self._saved_record.read_bytes()):
+            try:
+                newest_block(self.chain)
+            except (OSError, ValueError):
+                raise ConfigurationError(
+                    f"the saved chain {self.chain} is damaged. Restore it, or choose another folder"
+                ) from None
+            write_atomically(self.record, saved)
+            return
+        clear(self.workspace.state)
+        self._saved_record.touch()
+        self.record.unlink(missing_ok=True)
+
+    def save(self, anvil: Anvil) -> None:
+        # The record is read first, so that it names no contract that the checkpoint lacks.
+        record = self.record.read_bytes()
+        anvil.checkpoint()
+        write_atomically(self._saved_record, record)
+
+    def write_console_files(self, chain_url: str) -> None:
+        """Make `ape console` in this folder reach the chain. The user's own files are kept."""
+        settings = DEFAULTS | {"foundry": DEFAULTS["foundry"] | {"host": chain_url}}
+        files = {
+            # JSON is YAML too.
+            "ape-config.yaml": json.dumps(settings, indent=2) + "\n",
+            "ape_console_extras.py": _CONSOLE_EXTRAS,
+        }
+        for name, text in files.items():
+            file = self.path / name
+            if not file.exists() or file.read_bytes().startswith(_MARK.encode()):
+                write_atomically(file, (_MARK + text).encode())

@@ -1,0 +1,282 @@
+"""Starts, saves and resets the services of `rackstream.local`, with the parts of `up`."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, TypeVar
+
+from rackstream.agent import push_route
+from rackstream.chain import deployments
+from rackstream.chain.record import local_urls
+from rackstream.chain.record.local_urls import LocalUrls
+from rackstream.dev.local_platform import contracts
+from rackstream.dev.local_platform.folder import Folder
+from rackstream.dev.local_platform.host import Options
+from rackstream.dev.local_platform.readings import serving_readings
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
+from rackstream.dev.localnet.anvil_installation import ensure_anvil
+from rackstream.dev.localnet.launcher import Launcher
+from rackstream.dev.localnet.local_chain import ExternalNode
+from rackstream.dev.localnet.postgres import ExternalPostgres
+from rackstream.dev.localnet.services import (
+    HOST,
+    GatewayOptions,
+    ServiceProcesses,
+    WebOptions,
+    migrate,
+)
+from rackstream.dev.localnet.setup.actors import Actors, actors_on
+from rackstream.dev.localnet.workspace import claimed, clear
+from rackstream.domain.payments.prices import Price
+from rackstream.errors import ConfigurationError, Conflict, OutOfRange
+from rackstream.features.platform.plans import make_minter
+from rackstream.hosting.postgres import Postgres
+from rackstream.kit.cli.connection import Connection
+from rackstream.kit.processes import (
+    Supervisor,
+    free_ports,
+    is_answering,
+    require_free,
+    run_stopped_by_signals,
+)
+from rackstream.types import LOCAL_CHAIN_ID, ClusterId
+
+_Value = TypeVar("_Value")
+
+_POLL_MS: Final = 50
+_SAVE_SECONDS: Final = 10
+_TEMPLATE: Final = "migrated"
+"""An empty database with all tables. The services' databases start as copies of it."""
+
+
+def _say(text: str) -> None:
+    # Nobody may be left to read it.
+    with suppress(OSError):
+        print(text, file=sys.stderr)
+
+
+class LocalSystem:
+    """The services behind a `LocalPlatform`. Closing `ending` stops them."""
+
+    _node: Anvil | ExternalNode
+    _databases: ExternalPostgres
+    _snapshot: str
+
+    def __init__(self, options: Options, launcher: Launcher, ending: ExitStack) -> None:
+        self._options = options
+        self._launcher = launcher
+        self._ending = ending
+        self._folder = _open_folder(options, ending)
+        self._workspace = self._folder.workspace
+        self._ports = _ports(options)
+        self._supervisor = ending.enter_context(Supervisor(_say))
+        self._postgres = Postgres(self._workspace.state / "postgres")
+        self._running: dict[str, ServiceProcesses] = {}
+        self._reporters: list[str] = []
+        self._gateway: GatewayOptions | None = None
+        self._web = WebOptions(free_ports(1)[0], self._workspace.state / "documents")
+        self._saved_block = ""
+        self._saved_at = 0.0
+
+    def start(self) -> None:
+        self._node = self._start_node()
+        migration = partial(migrate, self._launcher, self._workspace.logs)
+        is_temporary = self._options.folder is None
+        with self._postgres.starting(
+            self._supervisor, [_TEMPLATE], migration, is_disposable=is_temporary
+        ):
+            is_own_reporter = self._on_chain(contracts.set_up)
+            self._save()
+        self._ending.callback(self._stop)
+        self._databases = ExternalPostgres(self._postgres.url("postgres"), "local", _TEMPLATE)
+        if isinstance(self._node, Anvil):
+            self._snapshot = rpc(self._node.port, "evm_snapshot")
+        self._reporters = self._running_reporters()
+        if is_own_reporter and not self._reporters:
+            self._start_reporter()
+        elif not self._reporters:
+            _say("This chain has reporters of its own, so none was started.")
+        connection = Connection([self._node.url], LOCAL_CHAIN_ID, str(self._folder.records))
+        self._ending.enter_context(serving_readings(self._ports["readings"], connection, _say))
+        self._folder.write_console_files(self._node.url)
+
+    def records(self) -> Path:
+        return self._folder.records
+
+    def urls(self) -> dict[str, str]:
+        """Return the URLs of the services. Raises ProcessFailure if one keeps dying."""
+        self._supervisor.check()
+        urls = {"chain": self._node.url}
+        if self._reporters:
+            urls["reporter"] = self._reporters[0]
+            urls["readings"] = f"http://{HOST}:{self._ports['readings']}{push_route.PATH}"
+        if "pages" in self._running:
+            urls["pages"] = self._web.url
+        if self._gateway is not None:
+            urls["gateway"] = self._gateway.url
+        return urls
+
+    def start_pages(self) -> None:
+        faucet = dev_accounts.kyc_provider().address
+        self._on_chain(
+            lambda actors: actors.run(dev_accounts.DEPLOYER, make_minter, faucet, 10**18)
+        )
+        services = self._replace("pages")
+        with services.starting_web(self._web, self._gateway):
+            services.start_admissions(self._web)
+
+    def start_gateway(
+        self, *, cluster_id: ClusterId, model_server: str | None, input_usd6: int, output_usd6: int
+    ) -> dict[str, object]:
+        """Start a gateway for one cluster. It replaces an earlier one."""
+        port, toy_port = free_ports(2)
+        gateway = GatewayOptions(
+            port=port,
+            upstream_port=toy_port if model_server is None else None,
+            fleet=self._workspace.state / f"fleet-{port}.json",
+            confirmations=0,
+            collect_seconds=1,
+        )
+        sell = partial(
+            contracts.sell,
+            cluster_id=cluster_id,
+            model_server=model_server,
+            price=Price(input_usd6, output_usd6),
+            gateway=gateway,
+        )
+        answer = self._on_chain(sell)
+        with self._replace("gateway").starting_gateway(gateway, self._web):
+            self._gateway = gateway
+        if "pages" in self._running:
+            self.start_pages()
+        return answer
+
+    def reset(self) -> None:
+        """Go back to the chain's first checkpoint, with empty databases."""
+        if self._options.folder is not None or not isinstance(self._node, Anvil):
+            raise Conflict("only a temporary chain can be reset, not a folder's or your own node's")
+        self._stop_services()
+        if not rpc(self._node.port, "evm_revert", self._snapshot):
+            raise Conflict("the chain cannot be reset, because Anvil was restarted or reset")
+        self._snapshot = rpc(self._node.port, "evm_snapshot")
+        self._folder.prepare()
+        self._databases.drop()
+        self._start_reporter()
+
+    def save_if_due(self) -> None:
+        if self._options.folder is not None and time.monotonic() > self._saved_at + _SAVE_SECONDS:
+            self._save()
+
+    def _save(self) -> None:
+        if not isinstance(self._node, Anvil):
+            return
+        try:
+            block = rpc(self._node.port, "eth_getBlockByNumber", "latest", False)["hash"]
+            if block != self._saved_block:
+                self._folder.save(self._node)
+            self._saved_block = block
+        except (NodeGone, RpcRefused, OSError) as error:
+            _say(f"warning: the local chain was not saved: {error}")
+        self._saved_at = time.monotonic()
+
+    def _stop(self) -> None:
+        self._stop_services()
+        if self._options.folder is not None:
+            self._save()
+
+    def _stop_services(self) -> None:
+        while self._running:
+            _, services = self._running.popitem()
+            services.stop()
+        self._gateway = None
+
+    def _start_node(self) -> Anvil | ExternalNode:
+        if self._options.node is not None:
+            return ExternalNode(self._options.node)
+        ensure_anvil(_say)
+        self._folder.prepare()
+        log = self._workspace.logs / "anvil.log"
+        anvil = Anvil(self._ports["chain"], self._folder.chain, log, genesis_time=int(time.time()))
+        self._supervisor.start(anvil)
+        return anvil
+
+    def _running_reporters(self) -> list[str]:
+        """Find the reporters of another local system that already uses the user's node."""
+        known = local_urls.load(self._folder.records)
+        if known is None or self._options.node is None:
+            return []
+        return [url for url in known.reporters if is_answering(f"{url}/livez")]
+
+    def _start_reporter(self) -> None:
+        services = self._replace("reporter")
+        services.start_reporters()
+        self._reporters = [endpoint.url for endpoint in services.reporters]
+        command = ["rackstream", "local", "--folder", str(self._folder.path)]
+        if self._options.node is not None:
+            command = ["anvil"]
+        urls = LocalUrls(self._node.url, self._reporters, shlex.join(command))
+        local_urls.save(self._folder.records, urls)
+
+    def _replace(self, name: str) -> ServiceProcesses:
+        """Stop the group of processes with this name, and return an empty group in its place."""
+        if name in self._running:
+            self._running[name].stop()
+        self._running[name] = ServiceProcesses(
+            self._supervisor,
+            self._launcher,
+            self._workspace,
+            rpc_url=self._node.url,
+            deployments=self._folder.records,
+            reporter_ports=[self._ports["reporter"]],
+            database_url=self._databases.url,
+            poll_ms=_POLL_MS,
+        )
+        return self._running[name]
+
+    def _on_chain(self, act: Callable[[Actors], Awaitable[_Value]]) -> _Value:
+        async def run() -> _Value:
+            async with actors_on(self._node, self._supervisor, self._folder.records) as actors:
+                return await act(actors)
+
+        return run_stopped_by_signals(run())
+
+
+def _open_folder(options: Options, ending: ExitStack) -> Folder:
+    """Choose the folders, and lock them. Raises ConfigurationError or ProcessFailure."""
+    path = options.folder or Path(ending.enter_context(TemporaryDirectory(prefix="rackstream-")))
+    records = path / deployments.DIRECTORY
+    has_record_here = deployments.path_of(deployments.DIRECTORY, LOCAL_CHAIN_ID).exists()
+    if options.deployments is not None:
+        records = options.deployments
+    elif options.node is not None and has_record_here and not records.exists():
+        records = deployments.DIRECTORY.resolve()
+    folder = Folder(path, records)
+    try:
+        records.mkdir(parents=True, exist_ok=True)
+        ending.enter_context(claimed(folder.workspace, "--folder"))
+        folder.workspace.state.mkdir(exist_ok=True)
+        clear(folder.workspace.logs)
+    except OSError as error:
+        message = f"{error.filename} cannot be used: {error.strerror}"
+        raise ConfigurationError(message, value=str(path)) from None
+    return folder
+
+
+def _ports(options: Options) -> dict[str, int]:
+    names = ("readings", "reporter", "chain")
+    if options.port is None:
+        return dict(zip(names, free_ports(len(names)), strict=True))
+    if not 1 <= options.port <= 65_533:
+        raise OutOfRange("port", options.port, 1, 65_533)
+    ports = {name: port for port, name in enumerate(names, options.port)}
+    for name, port in ports.items():
+        require_free(f"the {name}", port, "choose the first of three free ports with --port")
+    return ports

@@ -1,0 +1,77 @@
+"""Defines the verbs of `rackstream dev` that work only on a local chain with test money."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.errors import InvalidInput, KeyRefused
+from rackstream.features.platform.commands import dev
+from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.kit.cli.options import SixDecimals, Wallet
+from rackstream.option_names import option
+from rackstream.types import EPOCH_SECONDS
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+MAX_DAYS: Final = 3_650
+
+
+@dev.reads("advance")
+@click.option("--days", type=float, default=0, help="Days to skip.")
+@click.option("--hours", type=float, default=0, help="Hours to skip.")
+@click.option("--seconds", type=float, default=0, help="Seconds to skip.")
+async def advance(run: Run, days: float, hours: float, seconds: float) -> None:
+    """Move a local chain's clock forward. Hours without samples count as downtime."""
+    from rackstream.kit.local_node import move_clock, require_shortcuts
+
+    require_shortcuts(run.platform, "move its clock")
+    skipped = days * SECONDS_A_DAY + hours * EPOCH_SECONDS + seconds
+    if not 0 < skipped <= MAX_DAYS * SECONDS_A_DAY:
+        raise InvalidInput(
+            f"{option('days')}, {option('hours')} and {option('seconds')} add up to {skipped:g}"
+            f" seconds. The clock moves only forward, and by at most {MAX_DAYS:,} days",
+            value=skipped,
+            limit=MAX_DAYS * SECONDS_A_DAY,
+        )
+    now = await run.platform.now() + math.ceil(skipped)
+    await move_clock(run.platform, now)
+    run.say(f"The chain's clock shows {utc(now)}.", time=now)
+
+
+@dev.reads("fund")
+@click.argument("wallet", type=Wallet())
+@click.option(
+    "--dollars",
+    "usd6",
+    type=SixDecimals(),
+    default="10000",
+    show_default=True,
+    help="Test dollars.",
+)
+async def fund(run: Run, wallet: Address, usd6: int) -> None:
+    """Make a wallet ready to invest on a local chain: admit it, and give it gas and dollars."""
+    from rackstream.chain.signer import send_plan
+    from rackstream.features.platform.plans import mint
+    from rackstream.features.shortcuts import accounts
+    from rackstream.kit.local_node import give_gas, require_shortcuts
+
+    platform = run.platform
+    require_shortcuts(platform, "fund a wallet")
+    provider = await accounts.find_kyc_provider(platform)
+    minter = await accounts.find_minter(platform)
+    if provider is None or minter is None:
+        raise KeyRefused(
+            "this platform's officers are not test accounts. Its KYC provider runs"
+            " `rackstream investor admit`, and its deployer `rackstream dev mint`"
+        )
+    for account in (wallet, provider.address):
+        await give_gas(platform.client, account)
+    if usd6:
+        await send_plan(platform, await mint(platform, minter.address, wallet, usd6), minter)
+    await send_plan(platform, await accounts.plan_admission(platform, provider, wallet), provider)
+    run.say(f"{wallet} is admitted, has gas, and got {price(usd6)}.", amountUsd6=usd6)

@@ -1,0 +1,117 @@
+"""Describes the cluster that `create_cluster` is to create, from keywords or from its file."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+from rackstream.config_files import read_table
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.errors import InvalidInput, OutOfRange
+from rackstream.features.clusters import cluster_file, template
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.gpu_models import find_gpu_model, gpu_model_or_guess
+from rackstream.formatting import shares
+from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
+
+MAX_NUMBERED_GPUS: Final = 10_000
+"""A larger cluster needs its GPUs' real names, and agents of its own."""
+
+MAX_HOLDERS: Final = 100
+"""One transaction issues all shares. `rackstream share issue` can take a longer list in parts."""
+
+_SAMPLE_INTERVAL_MS: Final = 60_000
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterDraft:
+    """The arguments of `create_cluster`. Those that are set override the file or the defaults."""
+
+    file: Path | None
+    name: str | None
+    symbol: str | None
+    gpus: int | Sequence[str] | None
+    model: str | None
+    spec: Mapping[str, str]
+    holders: Mapping[Address, int]
+    agent: Address | None
+
+    def cluster(self, default_agent: Address | None) -> ClusterFile:
+        """Check the draft, and complete it. Raises InvalidInput."""
+        document = read_table(self.file) if self.file else self._defaults()
+        cluster = cluster_file.read_document(document, self.file, self._changes(), needs_gpus=False)
+        if cluster.offering is not None:
+            raise InvalidInput(
+                "the file's shares are to be offered ([offering]): use `rackstream offering create`"
+            )
+        if (issued := sum(self.holders.values())) > cluster.authorised_shares:
+            raise InvalidInput(
+                f"the holders get {shares(issued)} shares, but authorisedShares is"
+                f" {shares(cluster.authorised_shares)}",
+                value=issued,
+                limit=cluster.authorised_shares,
+            )
+        has_own_list = any(bytes(cluster.spec["gpuSetRoot"]))
+        if has_own_list and self.agent is None and self.gpus is None:
+            return cluster
+        agent = self.agent or default_agent
+        if agent is None:
+            raise InvalidInput(
+                "name the account that signs the GPUs' samples as agent, or give a file with a"
+                " gpuManifest"
+            )
+        records = [
+            GpuRecord(
+                name,
+                agent,
+                from_ms=0,
+                until_ms=STILL_IN_SERVICE_MS,
+                sample_interval_ms=_SAMPLE_INTERVAL_MS,
+            )
+            for name in self._gpu_names(cluster)
+        ]
+        # The root does not depend on the cluster's id, which is not known yet.
+        gpus = GpuSet(ClusterId(1), records)
+        spec = {**cluster.spec, "gpuSetRoot": bytes(gpus.root), "gpuCount": len(gpus)}
+        return replace(cluster, spec=spec, gpus=gpus)
+
+    def cautions(self) -> list[str]:
+        """Say which figures the user did not choose."""
+        if self.file is not None:
+            return []
+        source = "rough figures" if find_gpu_model(self.model or "") else "guesses"
+        return [
+            f"Caution: power, costs and price are {source} for {self.model}, except those that you"
+            " gave in spec."
+        ]
+
+    def _defaults(self) -> dict[str, Any]:
+        if self.name is None or self.symbol is None or self.gpus is None or self.model is None:
+            raise InvalidInput("give name, symbol, gpus and model, or a cluster's file")
+        count = self.gpus if isinstance(self.gpus, int) else len(self.gpus)
+        lines = template.cluster_lines(
+            gpu_model_or_guess(self.model), count, name="", manifest=None
+        )
+        return tomllib.loads("\n".join(lines))
+
+    def _changes(self) -> list[str]:
+        own = {"name": self.name, "symbol": self.symbol}
+        if self.file is not None:
+            own["gpuModel"] = self.model
+        elif self.holders:
+            own["authorisedShares"] = f"{sum(self.holders.values())}e-6"
+        given = {**own, **self.spec}
+        return [f"{key}={value}" for key, value in given.items() if value is not None]
+
+    def _gpu_names(self, cluster: ClusterFile) -> Sequence[str]:
+        if isinstance(self.gpus, Sequence):
+            return self.gpus
+        if self.gpus is None and cluster.gpus is not None:
+            return [gpu.uuid for gpu in cluster.gpus if gpu.until_ms == STILL_IN_SERVICE_MS]
+        count = self.gpus or int(cluster.spec["gpuCount"])
+        if count > MAX_NUMBERED_GPUS:
+            raise OutOfRange("gpus", count, 1, MAX_NUMBERED_GPUS)
+        return [f"{cluster.symbol}-{number}" for number in range(count)]

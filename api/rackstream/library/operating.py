@@ -1,0 +1,162 @@
+"""The library's orders that create a cluster, and that pay and distribute its income."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Literal
+
+from rackstream.chain.platform import InsufficientFunds
+from rackstream.chain.views import IncomeKind
+from rackstream.errors import Duplicated, InvalidInput, Malformed, Oversized
+from rackstream.features.income import commands as income
+from rackstream.features.income.plans.waterfall import payment_terms, plan_payment
+from rackstream.features.platform.plans import mint
+from rackstream.features.shortcuts.accounts import find_minter
+from rackstream.formatting import price
+from rackstream.kit.cli.nouns import Verb
+from rackstream.kit.cli.run import Run
+from rackstream.library import cluster_creation, values
+from rackstream.library.cluster_draft import MAX_HOLDERS, MAX_NUMBERED_GPUS, ClusterDraft
+from rackstream.library.orders import Order
+from rackstream.library.runner import Runner
+from rackstream.library.values import (
+    AccountName,
+    Amount,
+    ClusterName,
+    File,
+    each,
+    keywords,
+    optional,
+)
+from rackstream.types import Address
+
+
+class OperatingVerbs:
+    """A part of `PlatformClient`."""
+
+    _runner: Runner
+
+    @keywords()
+    def create_cluster(
+        self,
+        name: str | None = None,
+        symbol: str | None = None,
+        *,
+        gpus: int | Sequence[str] | None = None,
+        model: str | None = None,
+        holders: Mapping[Any, Amount] | None = None,
+        file: File | None = None,
+        spec: Mapping[str, Amount] | None = None,
+        issuer: AccountName | None = None,
+        operator: AccountName | None = None,
+        agent: AccountName | None = None,
+        reporter: str | None = None,
+    ) -> Order:
+        """Register a cluster, issue its shares to `holders`, and take it live.
+
+        The call is safe to repeat. It raises OtherPartyNeeded if the registrar or a KYC provider
+        must act first.
+
+        Args:
+            gpus: The GPUs' names, or their number. Numbered GPUs are named `SYMBOL-0`, `SYMBOL-1`…
+            model: Such as "H100". It chooses the default power, costs and price.
+            holders: Each account's number of shares. Default: the issuer gets all.
+            file: A cluster's file. The other arguments override it.
+            spec: Keys of a cluster's file, such as `{"tariff": "$0.08/kWh"}`.
+            issuer: Default: your account.
+            operator: It is paid the running costs. Default: the issuer.
+            agent: It signs the GPUs' samples. Default on a local chain: that of `report_hour`.
+            reporter: The URL of a reporter, which gets the list of GPUs. Default: the local one.
+        """
+        if symbol is None and file is None and str(name).endswith((".toml", ".json")):
+            file = name
+            name = None
+        draft = ClusterDraft(
+            file=optional(values.file, "file", file),
+            name=optional(values.text, "name", name),
+            symbol=optional(values.text, "symbol", symbol),
+            gpus=_gpus(gpus),
+            model=optional(values.text, "model", model),
+            spec={key: values.text(key, value) for key, value in (spec or {}).items()},
+            holders=_allocations(holders or {}),
+            agent=optional(values.address, "agent", agent),
+        )
+        return self._runner.order(
+            cluster_creation.create,
+            draft,
+            issuer=optional(values.address, "issuer", issuer),
+            operator=optional(values.address, "operator", operator),
+            reporter=reporter,
+        )
+
+    @keywords(reference="ref")
+    def pay(
+        self,
+        cluster_id: ClusterName,
+        dollars: Amount,
+        *,
+        ref: str = "",
+        kind: Literal["inference", "lease", "forward", "other"] = "other",
+    ) -> Order:
+        """Pay income to a cluster, as a customer. `distribute` then passes it on.
+
+        With `ref`, such as an invoice's number, your account pays only once, however often you call
+        this. On a local chain, missing test dollars are minted.
+        """
+        return self._runner.order(
+            _pay,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            usd6=values.dollars("dollars", dollars),
+            kind=values.choice("kind", kind, [known.name.lower() for known in IncomeKind]),
+            reference=values.reference("ref", ref),
+        )
+
+    def distribute(self, cluster_id: ClusterName) -> Order:
+        """Split a cluster's income between operator, lenders, reserve and holders.
+
+        The holders' part then streams to them by the second, for about a day.
+        """
+        return self._runner.order(income.distribute, self._runner.cluster_id(cluster_id))
+
+
+async def _mint_and_pay(run: Run, cluster_id: int, usd6: int, kind: str, reference: bytes) -> None:
+    platform = run.platform
+    if minter := await find_minter(platform):
+        income_kind = IncomeKind[kind.upper()]
+        try:
+            await plan_payment(platform, run.address, cluster_id, usd6, income_kind, reference)
+        except InsufficientFunds:
+            missing = usd6 - await platform.stablecoin.balance_of(run.address)
+            plan = replace(
+                await mint(platform, minter.address, run.address, missing),
+                terms=await payment_terms(platform, cluster_id, income_kind),
+                later=[f"Pay {price(usd6)} to cluster {cluster_id}."],
+            )
+            await run.send(plan, signer=minter)
+    await income.pay.action(run, cluster_id, amount=usd6, kind=kind, reference=reference)
+
+
+_pay = Verb("pay", _mint_and_pay, income.pay.needs)
+
+
+def _gpus(gpus: object) -> int | list[str] | None:
+    if isinstance(gpus, list | tuple):
+        return each(values.text, "gpus", gpus)
+    return optional(values.count, "gpus", gpus, (1, MAX_NUMBERED_GPUS))
+
+
+def _allocations(holders: object) -> dict[Address, int]:
+    if not isinstance(holders, Mapping):
+        raise Malformed("holders", holders, "a dictionary of accounts and their shares")
+    if len(holders) > MAX_HOLDERS:
+        raise Oversized("holders", len(holders), MAX_HOLDERS)
+    allocations: dict[Address, int] = {}
+    for holder, amount in holders.items():
+        wallet = values.address("holder", holder)
+        if wallet in allocations:
+            raise Duplicated("the holder", wallet)
+        allocations[wallet] = values.shares("shares", amount)
+        if not allocations[wallet]:
+            raise InvalidInput(f"the holder {wallet} gets 0 shares: leave it out", value=wallet)
+    return allocations
