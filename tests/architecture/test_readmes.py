@@ -232,7 +232,8 @@ def test_readme__of_the_project__is_short_and_begins_with_the_commands():
     first_screen = "\n".join(text.splitlines()[:FIRST_SCREEN_LINES])
     assert _MAKE.findall(first_screen)[:2] == ["demo", "test"]
     assert "pip install" in first_screen
-    assert ".png)" in first_screen
+    assert "rackstream.local()" in first_screen
+    assert (ROOT / "examples/own_cluster.py").read_text() in text
 
 
 def test_readme__of_the_project__leads_to_every_page():
@@ -266,7 +267,7 @@ def test_maps__in_contributing_and_the_package__name_every_folder_and_no_other()
         for folder in (ROOT / room).iterdir()
         if any(files(short(folder), ending))
     }
-    assert named == {"contracts", "api/rackstream", "docs", "scripts", "tests"} | inner
+    assert named == {"contracts", "api/rackstream", "docs", "examples", "scripts", "tests"} | inner
 
 
 def test_makefile__every_target__says_what_it_does():

@@ -116,6 +116,8 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
         settings["gateway_url"] = public["gateway"]
     if name == "keeper" and config.platform is None:
         settings["turn_s"] = "0"
+    if config.services[name].get("source") == "push":
+        settings["gpus"] = ",".join(gpu.uuid for gpu in config.gpus)
     if config.services[name].get("source") == "self-made":
         settings |= {
             "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),

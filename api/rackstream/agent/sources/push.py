@@ -7,12 +7,14 @@ A reading holds until the next one, but only for a short time. After that the GP
 
 from __future__ import annotations
 
-import json
 import time
+from codecs import BOM_UTF8
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any, Final
+
+from pydantic_core import from_json
 
 from rackstream.agent.sources.live import Reading, Readings
 from rackstream.errors import (
@@ -70,8 +72,9 @@ def parse_readings(body: bytes, max_watts: Mapping[str, int]) -> dict[str, Pushe
 
 def _entries_by_gpu(body: bytes) -> dict[str, dict[str, Any]]:
     try:
-        document = json.loads(body)
-    except (ValueError, RecursionError):
+        # Unlike the standard parser, this one limits the nesting.
+        document = from_json(body.removeprefix(BOM_UTF8))
+    except ValueError:
         start = body[:60].decode(errors="replace")
         raise Malformed("the body", start, f"JSON such as {_EXAMPLE}") from None
     entries = {}

@@ -1,0 +1,176 @@
+"""`rackstream.local`, its command and the examples, as a user runs them in an empty folder."""
+
+import re
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx
+import psutil
+import pytest
+
+import rackstream
+from rackstream.dev.localnet.anvil import is_answering, rpc
+from rackstream.errors import ConfigurationError, Conflict
+from tests.e2e.conftest import ROOT
+from tests.e2e.test_guides import Reader
+from tests.support.ports import standing_ports
+
+PROGRAMS = Path(sys.executable).parent
+EXAMPLES = ROOT / "examples"
+RACK = {"gpus": 2, "model": "H100", "holders": {"TEST::1": 10}}
+
+
+@pytest.fixture(autouse=True)
+def _empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.delenv("APE_FOUNDRY_HOST", raising=False)
+
+
+def run(program, *arguments, folder="."):
+    command = [PROGRAMS / program, *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=folder)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def dollars(output):
+    return float(re.findall(r"\$([\d.]+)", output)[-1])
+
+
+@contextmanager
+def running(command, is_ready, **options):
+    with subprocess.Popen(command, **options) as process:
+        try:
+            while not is_ready():
+                assert process.poll() is None
+                time.sleep(0.1)
+            yield process
+        finally:
+            process.terminate()
+
+
+def plain_anvil(port):
+    command = ["anvil", "--silent", f"--port={port}", "--state=anvil.json", "--prune-history=128"]
+    return running(command, lambda: is_answering(port))
+
+
+def test_example__own_cluster__pays_by_shares_and_leaves_no_file():
+    said = run("python", EXAMPLES / "own_cluster.py")
+
+    assert all(figure in said for figure in ("93.75 %", "75.00 %", "4.000 kWh"))
+    # 4 kWh × 1.3 × $0.10 and 7.5 GPU-hours × $0.20 are costs. The running hour holds a little back.
+    for_holders = (1_000 - 0.52 - 1.50) * 0.9
+    claims = [float(amount) for amount in re.findall(r"\$([\d.]+) paid", said)]
+    assert claims == pytest.approx([for_holders * part for part in (0.5, 0.3, 0.2)], abs=0.1)
+    assert list(Path().iterdir()) == []
+
+
+def test_example__paid_request__reaches_the_holder():
+    said = run("python", EXAMPLES / "paid_request.py")
+
+    charged = int(re.search(r"Tokens: (\d+)", said)[1]) * 0.005
+    assert 0.7 * charged < dollars(said) < charged
+
+
+def test_example__plain_web3__reaches_the_holder():
+    assert dollars(run("python", EXAMPLES / "plain_web3.py")) == pytest.approx(90, abs=0.1)
+
+
+def test_example__ape_script__reaches_the_holder(monkeypatch):
+    Path("scripts").mkdir()
+    shutil.copy(EXAMPLES / "ape_script.py", "scripts")
+    monkeypatch.setenv("APE_FOUNDRY_HOST", f"http://127.0.0.1:{standing_ports(1)[0]}")
+
+    said = run("ape", "run", "ape_script", "--network", "ethereum:local:foundry")
+
+    assert dollars(said) == pytest.approx(540, abs=0.1)
+
+
+def test_example__users_tests__pass_one_after_another():
+    shutil.copy(EXAMPLES / "test_my_cluster.py", ".")
+
+    assert "2 passed" in run("pytest", "-q")
+
+
+def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_path):
+    page = ROOT / "docs/oracle.md"
+    ports = standing_ports(3)
+    words = re.search(r"^rackstream (local .*)", page.read_text(), re.MULTILINE)[1].split()
+    command = [PROGRAMS / "rackstream", *words, f"--port={ports[0]}"]
+    log = tmp_path / "log"
+    with (
+        log.open("w") as output,
+        running(
+            command, lambda: "everything is running" in log.read_text(), stdout=output
+        ) as local,
+    ):
+        own = {f":{8600 + number}": f":{port}" for number, port in enumerate(ports)}
+        said = Reader(tmp_path, own, PROGRAMS, PROGRAMS).follow(page)
+        database = Path("out/local/local-chain/state/postgres/postmaster.pid").read_text()
+        started = psutil.Process(local.pid).children(recursive=True)
+        started.append(psutil.Process(int(database.split()[0])))
+        local.kill()
+
+    assert '"availabilityBps":8750,"utilisationBps":7000' in said
+    while any(map(_is_running, started)):
+        time.sleep(0.1)
+    with rackstream.local("out/local") as platform:
+        platform.report_hour("MINE", utilization=0.5)
+        hours = platform.uptime("MINE", hours=99).hours
+        share = platform.contract("ClusterShare", 1).address
+        code = f"chain.mine(); print(Contract('{share}').symbol()); claim('TEST::2')"
+        said = run("ape", "console", "-c", code, folder="out/local")
+
+    assert [hour.available_gpu_seconds for hour in hours] == [28_800, *[0] * 47, 25_200]
+    assert "MINE" in said
+    assert dollars(said) == pytest.approx(359.3, abs=0.2)
+
+
+def _is_running(process):
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
+
+
+def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
+    port, empty = standing_ports(2)
+    url = f"http://127.0.0.1:{port}"
+    shutil.copy(ROOT / "ape_console_extras.py", ".")
+    settings = (ROOT / "ape-config.yaml").read_text()
+    Path("ape-config.yaml").write_text(settings.replace("auto", f"http://127.0.0.1:{empty}"))
+    with plain_anvil(port):
+        rackstream.deploy(url, dispute_window=0).close()
+        record = Path("deployments/31337.json").read_text()
+        with pytest.raises(ConfigurationError, match="belongs to another chain"):
+            rackstream.local(".")
+        with rackstream.local(node=url, pages=True) as platform:
+            assert Path("deployments/31337.json").read_text() == record
+            for symbol in "AB":
+                platform.create_cluster(f"Rack {symbol}", symbol, **RACK).send()
+            platform.report_hour("B", uptime=0.25, wait=False)
+            platform.report_hour("A", uptime=0.5)
+            assert platform.uptime("A").hours[0].available_gpu_seconds == 3_600
+            assert platform.uptime("B").hours[0].available_gpu_seconds == 1_800
+            while "Rack B" not in httpx.get(platform.urls["pages"], timeout=120).text:
+                time.sleep(0.2)
+            with pytest.raises(Conflict, match="only a temporary chain"):
+                platform.reset()
+
+        advice = run("ape", "console", "-c", "clusters()").splitlines()[-1].split()
+        assert advice == ["ape", "console", "--network", f"ethereum:local:{url}"]
+        code = (
+            "pay('A', 100, who='TEST::10', yes=True); distribute('A');"
+            " chain.pending_timestamp += 40_000; chain.mine();"
+            " accounts.test_accounts[0].transfer(accounts.test_accounts[1], 1); claim('TEST::1')"
+        )
+        assert 30 < dollars(run(*advice, "-c", code)) < 50
+
+    with plain_anvil(port), rackstream.connect(url) as platform:
+        rpc(port, "evm_mine")
+        assert platform.portfolio("TEST::1").claimable_usd6 < 10**6

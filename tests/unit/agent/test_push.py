@@ -1,0 +1,92 @@
+"""Posted readings: what is refused, and what the agent samples of the rest."""
+
+import json
+
+import httpx
+import pytest
+
+from rackstream.agent.health import serving
+from rackstream.agent.push_route import MAX_BYTES, push_route
+from rackstream.agent.sources.live import LiveSource
+from rackstream.agent.sources.push import PushMeter
+from rackstream.errors import ConfigurationError, SourceUnavailable
+from rackstream.settings import AgentSettings, load
+from tests.support.ports import standing_ports
+
+TOKEN = "a-token-of-some-length"
+GOOD = {"gpu": "a", "utilisation": 0.75, "watts": 500}
+
+
+def after_a_good_one(**changes):
+    return json.dumps([GOOD, GOOD | {"gpu": "b"} | changes])
+
+
+async def test_post__bad_in_any_way__gets_a_4xx_and_changes_nothing():
+    cases = [
+        (after_a_good_one(gpu="c"), {}, 404, "no GPU 'c'"),
+        (after_a_good_one(gpu="a"), {}, 422, "twice"),
+        (after_a_good_one(watts=876), {}, 422, "876, must be 0 to 875"),
+        (after_a_good_one(watts=float("nan")), {}, 422, "nan"),
+        (after_a_good_one(watts=None), {}, 400, "watts of b"),
+        (after_a_good_one(utilisation=75), {}, 422, "must be 0 to 1"),
+        (after_a_good_one(up="false"), {}, 400, "true or false"),
+        (after_a_good_one(uptime=0.9), {}, 400, "'uptime'"),
+        ("[" * 100_000, {}, 400, "JSON such as"),
+        ("[]", {}, 400, "an object such as"),
+        (" " * (MAX_BYTES + 1), {}, 413, "2,097,152"),
+        (after_a_good_one(), {"Authorization": "Bearer other"}, 401, "token"),
+        (after_a_good_one(), {"Authorization": ""}, 401, "token"),
+        (after_a_good_one(), {"Origin": "https://example.org"}, 403, "web pages"),
+    ]
+    meter = PushMeter(["a", "b"], 700, 60_000)
+    (port,) = standing_ports(1)
+    url = f"http://127.0.0.1:{port}/v1/readings"
+    async with (
+        serving("127.0.0.1", port, [push_route(meter.accept, TOKEN)]),
+        httpx.AsyncClient(headers={"Authorization": f"Bearer {TOKEN}"}, timeout=60) as http,
+    ):
+        for body, headers, status, words in cases:
+            answer = await http.post(url, content=body, headers=headers)
+            assert answer.status_code == status, words
+            assert words in answer.json()["detail"]
+        with pytest.raises(SourceUnavailable):
+            await meter.read()
+
+        assert (await http.post(url, content=after_a_good_one())).json()["gpus"] == 2
+
+
+async def test_collect__one_post__samples_the_gpus_that_are_up_until_it_is_old():
+    second = 0
+    meter = PushMeter(["a", "b", "c"], 700, 60_000, lambda: second)
+    source = LiveSource(meter, 60_000, only=frozenset("abc"))
+    await meter.accept(b'[{"gpu": "*", "utilization": 0.29, "watts": 500}, {"gpu": "c", "up": 0}]')
+
+    for second in range(61):
+        collected = await source.collect(second * 1_000)
+
+    figures = [(sample.busy_bps, sample.energy_mj) for sample in collected.samples]
+    assert figures == [(2_900, 500 * 60_000)] * 2
+    second = 90
+    with pytest.raises(SourceUnavailable, match="last 90 seconds"):
+        await source.collect(second * 1_000)
+
+
+def test_settings__push_off_the_local_chain__needs_a_long_token(tmp_path):
+    given = {
+        "source": "push",
+        "gpus": "a",
+        "port": 8600,
+        "cluster_id": 1,
+        "data_dir": tmp_path,
+        "oracle": "0x" + "11" * 20,
+        "reporters": "http://127.0.0.1:8101",
+    }
+    (tmp_path / "token").write_text("short\n")
+
+    assert load(AgentSettings, chain_id=31_337, **given).push_token() is None
+    with pytest.raises(ConfigurationError, match="needs a token"):
+        load(AgentSettings, chain_id=8_453, **given)
+    with pytest.raises(ConfigurationError, match="has 5 characters"):
+        load(
+            AgentSettings, chain_id=8_453, push_token_file=tmp_path / "token", **given
+        ).push_token()

@@ -1,0 +1,30 @@
+"""Simulated samples, measured by the reporters' own rule."""
+
+from fractions import Fraction
+
+from hypothesis import example, given
+from hypothesis import strategies as st
+
+from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
+from rackstream.domain.telemetry.figures import measure_gpu
+from rackstream.domain.telemetry.gpu_set import GpuRecord
+from rackstream.features.shortcuts.hours import AGENT, GpuHour, samples_of
+
+BPS = st.integers(0, 10_000)
+
+
+@given(BPS, BPS, st.integers(0, 700), st.sampled_from([57_000, 60_000, 300_000]))
+@example(9_999, 0, 700, 60_000)
+@example(10_000, 10_000, 1, 57_000)
+def test_samples_of__any_hour__measures_as_given_and_leaves_the_next_empty(a, b, watts, interval):
+    gpu = GpuRecord("GPU", AGENT, 0, 2**64 - 1, interval)
+    busy, up = sorted([a, b])
+    hour = GpuHour(Fraction(up, 10_000), Fraction(busy, 10_000), Fraction(watts))
+    samples = [*samples_of(gpu, 99, hour), *samples_of(gpu, 100, hour)]
+
+    measured = measure_gpu(gpu, samples, *epoch_window_ms(100))
+
+    assert measured.available_ms == hour.uptime * EPOCH_MS
+    assert measured.busy_bps_ms // EPOCH_MS == busy
+    assert measured.energy_mj == watts * EPOCH_MS
+    assert measure_gpu(gpu, samples, *epoch_window_ms(101)) == (EPOCH_MS, 0, 0, 0, 0)

@@ -1,0 +1,103 @@
+"""Creating and paying a cluster on a plain Anvil, with and without the local chain's shortcuts."""
+
+import pytest
+from ape import chain
+from eth_account import Account
+
+import rackstream
+from rackstream.errors import Conflict, InvalidInput
+from rackstream.features.clusters import gpu_models, template
+from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.kit.local_node import NotLocal
+
+ALICE, BOB = WELL_KNOWN_ACCOUNTS[1:3]
+RACK = {"name": "My rack", "symbol": "MINE", "gpus": 8, "model": "H100"}
+
+
+@pytest.fixture(scope="module")
+def records(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("records")
+    rackstream.deploy(chain.provider.http_uri, deployments=folder).close()
+    return folder
+
+
+@pytest.fixture
+def platform(records, tmp_path):
+    (tmp_path / "31337.json").write_bytes((records / "31337.json").read_bytes())
+    with rackstream.connect(chain.provider.http_uri, deployments=tmp_path) as platform:
+        yield platform
+
+
+def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_once(platform):
+    stranger = Account.create()
+    holders = {ALICE: 500, stranger: "0.5"}
+    height = chain.blocks.height
+    order, twin = (platform.create_cluster(**RACK, holders=holders) for _ in range(2))
+
+    assert chain.blocks.height == height
+    assert {f"{ALICE} receives 500 shares.", "No more shares can be issued."} < set(order.terms)
+    assert order.send().details["status"] == "live"
+    assert platform.portfolio(stranger).holdings[0].units == 500_000
+    assert platform.web3.eth.get_balance(stranger.address) > 0
+    with pytest.raises(rackstream.OutOfDate):
+        twin.send()
+    assert platform.create_cluster(**RACK, holders=holders).transactions == []
+    with pytest.raises(Conflict, match="other holders"):
+        platform.create_cluster(**RACK, holders={BOB: "500.5"})
+    with pytest.raises(Conflict, match="already has the symbol"):
+        platform.create_cluster(**RACK | {"gpus": 9})
+
+
+def test_create_cluster__by_an_issuer_from_its_file__names_the_registrar(platform, tmp_path):
+    file = tmp_path / "cluster.toml"
+    model = gpu_models.gpu_model_or_guess("L4")
+    file.write_text("\n".join(template.cluster_lines(model, 2, name="Two", manifest=None)))
+
+    with platform.as_account(ALICE) as issuer:
+        with pytest.raises(rackstream.OtherPartyNeeded, match=rf"\(TEST::0\).*issuer='{ALICE}'"):
+            issuer.create_cluster(file=file)
+        assert "now makes the same call" in str(platform.create_cluster(file, issuer=ALICE).send())
+        issuer.create_cluster(file=file, holders={BOB: 10}).send()
+
+    assert str(platform.clusters()[0]) == "1: Two (RACK1), 2 × L4, live"
+
+
+def test_shortcuts__with_another_stablecoin__are_refused(platform, tmp_path):
+    coin = platform.contract("Stablecoin")
+    url = chain.provider.http_uri
+    with rackstream.deploy(url, deployments=tmp_path / "other", stablecoin=coin) as real:
+        height = chain.blocks.height
+        for shortcut in (
+            lambda: real.advance(days=1),
+            lambda: real.fund(BOB),
+            lambda: real.report_hour(1),
+        ):
+            with pytest.raises(NotLocal):
+                shortcut()
+        with pytest.raises(InvalidInput, match="as agent"):
+            real.create_cluster(**RACK)
+        with pytest.raises(rackstream.OtherPartyNeeded, match=f"must first admit {BOB}"):
+            real.create_cluster(**RACK, holders={BOB: 1}, agent=ALICE)
+
+    assert chain.blocks.height == height
+
+
+def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
+    platform.create_cluster(**RACK, holders={ALICE: 1}).send()
+    orders = [platform.pay("MINE", 1_000, ref="a") for _ in range(2)]
+    for order in orders:
+        order.send()
+    first, second = (platform.pay("MINE", 1_000, ref="b") for _ in range(2))
+    first.send()
+
+    with pytest.raises(rackstream.OutOfDate):
+        second.send()
+    assert platform.cluster("MINE").received_usd6 == 2_000 * 10**6
+    assert "distribute(1)" in str(platform.claim(ALICE))
+
+    platform.distribute("MINE").send()
+    chain.provider.make_request("evm_increaseTime", [2 * 86_400])
+    chain.provider.set_balance(ALICE, 0)
+    due = platform.portfolio(ALICE).claimable_usd6
+    with platform.as_account(ALICE) as alice:
+        assert alice.claim().send().details["claims"][0]["amountUsd6"] == due > 1_790 * 10**6
