@@ -8,7 +8,7 @@ from typing import Final
 
 import httpx
 from ape import chain, networks
-from ethpm_types import ContractType
+from ape.types import ContractType
 
 from rackstream.chain import contract_releases, deployments
 from rackstream.chain.deployments import SHARE, Deployment

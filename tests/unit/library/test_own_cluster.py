@@ -15,7 +15,7 @@ RACK = {"name": "My rack", "symbol": "MINE", "gpus": 8, "model": "H100"}
 
 
 @pytest.fixture(scope="module")
-def records(tmp_path_factory):
+def records(tmp_path_factory, accounts):
     folder = tmp_path_factory.mktemp("records")
     rackstream.deploy(chain.provider.http_uri, deployments=folder).close()
     return folder
@@ -96,7 +96,7 @@ def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
     assert "distribute(1)" in str(platform.claim(ALICE))
 
     platform.distribute("MINE").send()
-    chain.provider.make_request("evm_increaseTime", [2 * 86_400])
+    chain.pending_timestamp += 2 * 86_400
     chain.provider.set_balance(ALICE, 0)
     due = platform.portfolio(ALICE).claimable_usd6
     with platform.as_account(ALICE) as alice:
