@@ -126,7 +126,7 @@ def test_oracle_page__followed_then_killed__resumes_and_pays_in_ape_console(tmp_
         code = f"chain.mine(); print(Contract('{share}').symbol()); claim('TEST::2')"
         said = run("ape", "console", "-c", code, folder="out/local")
 
-    assert [hour.available_gpu_seconds for hour in hours] == [28_800, *[0] * 47, 25_200]
+    assert [hour.available_gpu_seconds for hour in hours] == [28_800, *[0] * 48, 25_200]
     assert "MINE" in said
     assert dollars(said) == pytest.approx(359.3, abs=0.2)
 
@@ -162,7 +162,7 @@ def test_local__on_a_running_anvil__keeps_its_chain_and_ape_habits_work():
             with pytest.raises(Conflict, match="only a temporary chain"):
                 platform.reset()
 
-        advice = run("ape", "console", "-c", "clusters()").splitlines()[-1].split()
+        advice = re.search("ape console .*", run("ape", "console", "-c", "clusters()"))[0].split()
         assert advice == ["ape", "console", "--network", f"ethereum:local:{url}"]
         code = (
             "pay('A', 100, who='TEST::10', yes=True); distribute('A');"

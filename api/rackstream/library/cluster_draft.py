@@ -84,8 +84,8 @@ class ClusterDraft:
             return []
         source = "rough figures" if find_gpu_model(self.model or "") else "guesses"
         return [
-            f"Caution: power, costs and price are {source} for {self.model}, except those that you"
-            " gave in spec."
+            f"Caution: power, costs and price are {source} for {self.model}. A cluster's file, or"
+            " the keyword spec, sets your own."
         ]
 
     def _defaults(self) -> dict[str, Any]:
