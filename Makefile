@@ -65,9 +65,10 @@ QUICK := tests/smoke tests/unit
 SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibility tests/model tests/gas
 # Without paths, pytest would take only the quick tests.
 EVERYWHERE := -o testpaths=tests --units all
-WORKERS ?= 3
+# Each worker imports the tests and deploys the contracts again, so a third one needs a third core.
+WORKERS ?= $(if $(filter 1 2,$(shell getconf _NPROCESSORS_ONLN)),2,3)
 # Slow tests wait more.
-test-slow: WORKERS = 4
+test-slow test-all: WORKERS = 4
 # The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
 PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 

@@ -9,6 +9,7 @@ import pytest
 from packaging.version import Version
 
 from rackstream.version import VERSION
+from tests.support.required import require
 
 ROOT = Path(__file__).parents[2]
 MODULE = "api/rackstream/version.py"
@@ -34,6 +35,7 @@ def clone(tmp_path):
     (folder / MODULE).parent.mkdir(parents=True)
     shutil.copy(ROOT / MODULE, folder / MODULE)
     shutil.copy(ROOT / ".gitattributes", folder)
+    require(shutil.which("git"), "git is not installed")
     git(folder, "init", "--quiet")
     git(folder, "add", ".")
     git(folder, "commit", "--message=first")
