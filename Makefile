@@ -75,7 +75,7 @@ PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --di
 .PHONY: test
 test: $(if $(ARGS),$(READY),$(TESTABLE)) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
 	@echo "test: compiling and collecting the tests"
-	@$(if $(ARGS),$(PYTEST) $(EVERYWHERE) $(ARGS),$(PYTEST) -q $(QUICK) --units quick --forge quick)
+	@$(if $(ARGS),$(PYTEST) $(EVERYWHERE) $(ARGS),$(PYTEST) --no-header $(QUICK) --units quick --forge quick)
 
 .PHONY: test-slow
 test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, models, invariants, gas

@@ -287,6 +287,7 @@ class ServiceProcesses:
             "HOST": HOST,
             "PORT": str(endpoint.port),
             "PEERS": peers,
+            "PEER_TIMEOUT_S": "120",
             "TRANSMITTER_KEY": "0x" + endpoint.transmitter.key.hex(),
             "POLL_MS": str(max(self._poll_ms, _MIN_REPORTER_POLL_MS) if peers else self._poll_ms),
             "LOG_LEVEL": "info",
@@ -311,6 +312,7 @@ class ServiceProcesses:
             "PEAK_WATTS": str(telemetry.max_watts),
             "POLL_MS": str(self._poll_ms),
             "RETRY_MAX_S": "2",
+            "REQUEST_TIMEOUT_S": "120",
         }
         if telemetry.is_measured:
             values |= {"SOURCE": "nvml", "GPUS": ",".join(gpu.uuid for gpu in telemetry.gpus)}
@@ -362,6 +364,10 @@ class ServiceProcesses:
             "CREDIT_USD6": str(INFERENCE_FUNDS_USD6),
             "CONFIRMATIONS": str(gateway.confirmations),
             "COLLECT_S": str(gateway.collect_seconds),
+            # On a busy machine, a request that is given up only adds to the load.
+            "CONNECT_S": "60",
+            "PATIENCE_S": "600",
+            "SETTLE_S": "600",
             "LOG_LEVEL": "info",
         }
         if web is not None:

@@ -51,6 +51,8 @@ _STEP_USD6: Final = 5_000_000
 # These errors are retried: a payment that waits for a transaction, and rate limiting.
 _COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
 
+_WRONG_EXPIRY: Final = "invalid_exact_evm_payload_authorization_valid_before"
+
 _PATIENCE_SECONDS: Final = 90.0
 
 
@@ -194,14 +196,15 @@ class InferenceCustomers:
                     return answer
                 why = f"{answer.status_code}: {answer.text[:200]}"
                 is_refused = answer.is_client_error and answer.status_code not in _COME_AGAIN
-                is_unsent = False
+                # A slow gateway may not have seen the clock's jump yet, and then takes nothing.
+                is_free = _WRONG_EXPIRY in answer.text
             except (httpx.TransportError, Unavailable) as error:
                 why, is_refused = reason_of(error), False
-                is_unsent = isinstance(error, httpx.ConnectError)
+                is_free = isinstance(error, httpx.ConnectError)
             self.chain.supervisor.check()
             if is_refused or deadline.has_passed():
                 raise ProcessFailure(f"the gateway did not answer a customer's request: {why}")
-            if payer is not None and not is_unsent:
+            if payer is not None and not is_free:
                 self.repeats[payer] += 1
             await asyncio.sleep(0.2)
 
