@@ -8,6 +8,7 @@
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from rackstream.backtesting.run import backtest
     from rackstream.chain.plan import OutOfDate
     from rackstream.dev.local_platform.client import LocalPlatform
     from rackstream.dev.local_platform.starting import local
@@ -29,6 +30,7 @@ __all__ = [
     "PlatformClient",
     "RackstreamError",
     "__version__",
+    "backtest",
     "connect",
     "deploy",
     "local",
@@ -43,6 +45,7 @@ _MODULES = {
     "Outcome": "library.orders",
     "PlatformClient": "library.platform_client",
     "RackstreamError": "errors",
+    "backtest": "backtesting.run",
     "connect": "library.connecting",
     "deploy": "library.connecting",
     "local": "dev.local_platform.starting",

@@ -51,6 +51,7 @@ PARTS = {
     ),
     "operations": tuple(f"api/rackstream/{part}" for part in NEED_APE),
     "demo": (
+        "api/rackstream/backtesting/*.py",
         "api/rackstream/dev/**/*.py",
         "scripts/_toolchain/toolchain.py",
     ),

@@ -98,6 +98,7 @@ MAY_IMPORT = {
         "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
         "hosting", "recordings", "tables", "keys", "library", "agent", *DOMAIN,
     },
+    "backtesting": {"library", "features", "kit", "agent", "recordings", "tables", *DOMAIN},
     "testing": {"dev"},
     "__main__": {"cli"},
 }  # fmt: skip
@@ -152,7 +153,7 @@ PACKAGES = {
     "starlette": ("service/web", "ngram", "gateway", "web", "kit/web", "features"),
     "uvicorn": ("service/web", "ngram"),
     "jinja2": ("web", "kit/web"),
-    "matplotlib": ("dev/demo", "dev/scenario"),
+    "matplotlib": ("backtesting/chart", "dev/demo", "dev/scenario"),
     "mcp": ("mcp",),
     "pyarrow": ("archive/parquet",),
     "botocore": ("archive/s3",),

@@ -41,6 +41,7 @@ from rackstream.agent.sources.exporter import ExporterMeter
 from rackstream.agent.sources.live import LiveSource, Meter
 from rackstream.agent.sources.named_chips import NamedChips
 from rackstream.agent.sources.nvml import DEADLINE_SECONDS, NvmlMeter
+from rackstream.agent.sources.prometheus import PrometheusMeter
 from rackstream.agent.sources.push import PushMeter
 from rackstream.agent.sources.source import Source
 from rackstream.agent.sources.trace import TraceSource
@@ -53,6 +54,7 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.logs import log_as_json, redact_libraries
 from rackstream.recordings.files import load_trace
+from rackstream.recordings.prometheus import Prometheus
 from rackstream.recordings.replay import PowerModel, Replay
 from rackstream.recordings.synthetic import self_made_trace
 from rackstream.service.preflight import findings
@@ -70,6 +72,7 @@ if TYPE_CHECKING:
 
 _log = structlog.get_logger("rackstream.agent")
 
+_EXPORTED = (SourceKind.DCGM, SourceKind.AMD, SourceKind.PROMETHEUS)
 _HOUR_MS = 3_600_000
 _OUTBOX_PAUSE_SECONDS = 1.0
 _FIRST_READING_SECONDS = 60.0
@@ -102,6 +105,8 @@ async def _check() -> int:
         meter = _meter(settings, _FIRST_READING_SECONDS) if can_read else None
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
+    except InvalidInput as error:
+        return findings.report_invalid_settings(ConfigurationError(error.message))
     async with (
         httpx.AsyncClient(verify=tls_context(), timeout=settings.request_timeout_s) as http,
         _with_published_reporters(settings) as (settings, directory),
@@ -129,6 +134,11 @@ def _write_manifest(arguments: Namespace) -> int:
 
 
 def _listing_meter(arguments: Namespace) -> Meter:
+    if arguments.prometheus is not None:
+        server = Prometheus.with_token_file(
+            arguments.prometheus, arguments.selector, arguments.token_file
+        )
+        return PrometheusMeter(server)
     if arguments.dcgm_url is not None:
         return ExporterMeter(arguments.dcgm_url.split(","), parse_dcgm)
     if arguments.amd_url is not None:
@@ -261,7 +271,7 @@ async def _sample_and_send(
             # A restart would not bring posted readings back.
             exit_after_seconds=math.inf if routes else settings.exit_after_s,
             # A restart would forget that an exporter is frozen, and count its GPUs as up again.
-            exits_after_reading=settings.source not in (SourceKind.DCGM, SourceKind.AMD),
+            exits_after_reading=settings.source not in _EXPORTED,
         )
         asyncio.get_running_loop().add_signal_handler(
             signal.SIGUSR1, sampler.release_gpus, settings.release_s
@@ -368,6 +378,11 @@ def _meter(settings: AgentSettings, deadline_seconds: float) -> Meter:
     meter: Meter
     if settings.source is SourceKind.DCGM:
         meter = ExporterMeter(settings.exporter_urls, parse_dcgm)
+    elif settings.source is SourceKind.PROMETHEUS:
+        server = Prometheus.with_token_file(
+            settings.prometheus_url, settings.prometheus_selector, settings.prometheus_token_file
+        )
+        meter = PrometheusMeter(server, settings.prometheus_max_age_s)
     elif settings.source is SourceKind.AMD:
         meter = ExporterMeter(settings.exporter_urls, parse_amd)
     else:

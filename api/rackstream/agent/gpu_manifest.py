@@ -29,6 +29,7 @@ def add_arguments(parser: ArgumentParser) -> None:
         "--dcgm-url",
         help="list the GPUs of dcgm-exporters, separated by commas; default: this machine's GPUs",
     )
+    source.add_argument("--prometheus", metavar="URL", help="list the GPUs in a Prometheus")
     source.add_argument("--amd-url", help="list the GPUs of AMD Device Metrics Exporters")
     source.add_argument(
         "--list",
@@ -36,6 +37,8 @@ def add_arguments(parser: ArgumentParser) -> None:
         metavar="FILE",
         help="list the GPUs in a file: a UUID or serial number a line, or `nvidia-smi -L`'s output",
     )
+    parser.add_argument("--selector", default="", help="labels that choose the GPUs in Prometheus")
+    parser.add_argument("--token-file", type=Path, help="a file with a token for Prometheus")
     parser.add_argument(
         "--attested",
         action="store_true",

@@ -67,6 +67,7 @@ COMMANDS: Final = {
     "account": _Entry("cli.account:account"),
     "profile": _Entry("cli.profile:profile"),
     "completion": _Entry("cli.completion:completion"),
+    "backtest": _Entry("backtesting.command:cli", "demo"),
     "demo": _Entry("dev.demo.command:cli", "demo"),
     "scenario": _Entry("dev.scenario.command:cli", "demo"),
     "up": _Entry("dev.localnet.command:cli", "demo"),
@@ -92,6 +93,7 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
         "statement, audit": "your income in a year; recompute every dollar",
     },
     "Issue and operate": {
+        "backtest": "see what your cluster would have paid last month",
         "share, legal-order": "issue and limit shares; move them by legal order",
         "investor, application": "admit investors; decide their applications",
         "lease, power, consent": "lease GPUs; settle electricity; agree to changes",

@@ -48,10 +48,11 @@ _file_option: Final = click.option(
 @click.option(
     "--as",
     "party",
-    type=click.Choice(["operator", "founder", "reporter"]),
+    type=click.Choice(["operator", "founder", "reporter", "node"]),
     default="operator",
     show_default=True,
-    help="An operator runs GPUs. A founder runs a platform's pages, keeper and admissions.",
+    help="An operator runs GPUs. A founder runs a platform's pages, keeper and admissions. A node"
+    " is a further machine of the cluster --cluster.",
 )
 @click.option(
     "--cluster",
@@ -94,6 +95,9 @@ _file_option: Final = click.option(
 )
 @click.option("--name", help="The name of the cluster's share. Default: the folder's.")
 @click.option("--gpu", metavar="MODEL", help="Such as H100. Default: what the driver reports.")
+@click.option("--prometheus", metavar="URL", help="Measure a whole fleet through its Prometheus.")
+@click.option("--selector", metavar="LABELS", help="""Chooses the GPUs there: 'cluster="a"'.""")
+@click.option("--token-file", type=InputFile(), help="A file with a bearer token for Prometheus.")
 @click.option("--dcgm-url", metavar="URL", help="Measure through NVIDIA's dcgm-exporters.")
 @click.option("--amd-url", metavar="URL", help="Measure through AMD's Device Metrics Exporters.")
 @click.option(
@@ -125,8 +129,10 @@ def init(path: Path, **given: Any) -> None:
     _check_party(given, given["platform"] == OWN_PLATFORM)
     if not all(url.startswith(("http://", "https://")) for url in given["reporters"]):
         raise click.UsageError("--reporter must begin with http:// or https://")
-    if given["dcgm_url"] and given["amd_url"]:
-        raise click.UsageError("--dcgm-url and --amd-url exclude each other")
+    if sum(bool(given[name]) for name in ("prometheus", "dcgm_url", "amd_url")) > 1:
+        raise click.UsageError("--prometheus, --dcgm-url and --amd-url exclude each other")
+    if (given["selector"] or given["token_file"]) and not given["prometheus"]:
+        raise click.UsageError("--selector and --token-file need --prometheus")
     with _file_errors():
         asyncio.run(scaffold.create(path.resolve(), scaffold.Answers(**given), click.echo))
 
@@ -141,16 +147,22 @@ def _check_party(given: dict[str, Any], is_own: bool) -> None:
         given["platform"] = file_url(given["platform"])
     is_published = "://" in given["platform"] and given["platform"].endswith(PATH)
     joins = party == "reporter" or given["cluster_id"]
+    has_no_gpus = party in ("founder", "reporter")
     for is_wrong, text in (
+        (party == "node" and not given["cluster_id"], "--as node needs --cluster"),
+        (
+            party == "node" and (given["account"] or given["model_servers"] or given["url"]),
+            "a node only measures: --account, --model-server and --url are for an operator",
+        ),
         (party == "founder" and not is_own, "--as founder and --platform exclude each other"),
         (joins and is_own, "name the platform to join with --platform"),
         (
             not (is_own or is_published or given["reporters"]),
             "--platform needs the platform's reporters: add --reporter URL",
         ),
-        (party != "operator" and not given["url"], f"--as {party} needs --url"),
+        (has_no_gpus and not given["url"], f"--as {party} needs --url"),
         (
-            party != "operator" and (given["cluster_id"] or given["model_servers"]),
+            has_no_gpus and (given["cluster_id"] or given["model_servers"]),
             "--cluster and --model-server are for an operator",
         ),
         (
@@ -186,17 +198,46 @@ def _ask(given: dict[str, Any], own: str) -> None:
 @_file_option
 @_yes_option
 @click.option("--dry-run", is_flag=True, help="Check and show the next steps; send nothing.")
+@click.option("--find-gpus", is_flag=True, help="First add the new GPUs that the agent sees.")
+@click.option(
+    "--add-gpus",
+    "node_files",
+    type=InputFile(),
+    multiple=True,
+    help="First add the GPUs of a node's gpus.json. Repeatable.",
+)
 @json_option
-def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
+def apply(
+    path: Path,
+    yes: bool,
+    dry_run: bool,
+    find_gpus: bool,
+    node_files: tuple[Path, ...],
+    is_json: bool,
+) -> None:
     """Send the transactions that make the chain match rackstream.toml.
 
     Run it again after an interruption or an edit. If the platform's registrar must act first, it
     prints instructions and exits with status 1.
     """
-    from rackstream.hosting import apply, config
+    import asyncio
+
+    from rackstream.features.clusters import gpu_manifests
+    from rackstream.hosting import apply, config, growth
     from rackstream.kit.cli.run import Mode, start
 
     file = config.read(path)
+    say = partial(click.echo, err=True)
+    if find_gpus or node_files:
+        gpus = asyncio.run(growth.grown(file, node_files, finds=find_gpus, say=say))
+        if dry_run:
+            say(f"{file.manifest.name} was not changed.")
+            return
+        gpu_manifests.write(file.manifest, gpus)
+        file = config.read(path)
+    if file.account == growth.NODE_ACCOUNT and list(file.services) == ["agent"]:
+        say(f"A node sends no transactions. {growth.NODE_STEPS}")
+        return
     needs = Needs("the owner", True, check="none" if file.platform is None else "sources")
     start(file.connection, Mode(yes, dry_run, is_json), needs, lambda run: apply.apply(run, file))
 

@@ -1,10 +1,12 @@
-"""Finds the GPUs for a new `rackstream.toml`."""
+"""Finds the GPUs for a new `rackstream.toml`, or for a cluster that grows."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Final
 
 import pynvml
@@ -13,10 +15,14 @@ from rackstream.agent.gpu_manifest import listed_by
 from rackstream.agent.sources.amd import parse_amd
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter
-from rackstream.agent.sources.live import Readings
+from rackstream.agent.sources.live import Meter, Readings
 from rackstream.agent.sources.nvml import NvmlMeter
+from rackstream.agent.sources.prometheus import MAX_AGE_SECONDS, PrometheusMeter
+from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.errors import ConfigurationError
+from rackstream.errors import ConfigurationError, SourceUnavailable
+from rackstream.features.clusters.gpu_models import GpuModel, gpu_model_or_guess
+from rackstream.recordings.prometheus import Prometheus
 from rackstream.recordings.synthetic import self_made_trace
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 
@@ -24,14 +30,25 @@ _SAMPLE_INTERVAL_MS: Final = 60_000
 _READING_SECONDS: Final = 60.0
 
 
+class NoDriver(ConfigurationError):
+    """This machine does not have NVIDIA's driver. Only such a machine gets synthetic GPUs."""
+
+
 @dataclass(frozen=True)
 class Hardware:
-    """The GPUs that were found. `agent` has the `[agent]` settings needed to measure them. `model`
-    is the first GPU's model name according to the driver, if known."""
+    """The GPUs that were found.
+
+    Attributes:
+        agent: The agent's settings that measure them.
+        model, max_watts: What the driver says of them, if it is known.
+        left_out: A message for each GPU that could not be read.
+    """
 
     uuids: list[str]
-    agent: dict[str, str]
+    agent: Mapping[str, str]
     model: str | None = None
+    max_watts: int | None = None
+    left_out: Sequence[str] = ()
 
     def manifest(self, cluster_id: int, agent: Address, since: int) -> GpuSet:
         return GpuSet(
@@ -42,28 +59,29 @@ class Hardware:
             ),
         )
 
+    def figures(self, named: str | None) -> GpuModel:
+        """Return the defaults of the model `named`, or of the found one, at the driver's power."""
+        model = gpu_model_or_guess(named or self.model or "")
+        max_watts = self.max_watts or model.max_watts
+        return replace(model, max_watts=max_watts, idle_watts=min(model.idle_watts, max_watts))
 
-async def find(dcgm_url: str | None, amd_url: str | None) -> Hardware:
-    """Detect the GPUs through an NVIDIA (DCGM) or AMD exporter, or through NVML if no URL is given.
-    Raises SourceUnavailable, or ConfigurationError if no GPU is found."""
-    if dcgm_url is not None:
-        models: list[str] = []
 
-        def parse(text: str) -> Readings:
-            models.extend(re.findall(r'[{,]modelName="([^"]+)"', text))
-            return parse_dcgm(text)
+async def find(agent: Mapping[str, str]) -> Hardware:
+    """Find the GPUs that an agent with these settings would measure.
 
-        uuids = await listed_by(ExporterMeter(dcgm_url.split(","), parse))
-        found = Hardware(uuids, {"source": "dcgm", "dcgmUrl": dcgm_url}, next(iter(models), None))
-    elif amd_url is not None:
-        uuids = await listed_by(ExporterMeter(amd_url.split(","), parse_amd))
-        found = Hardware(uuids, {"source": "amd", "amdUrl": amd_url})
-    else:
-        uuids = await listed_by(NvmlMeter(pynvml, deadline_seconds=_READING_SECONDS))
-        found = Hardware(uuids, {"source": "nvml"}, _model_name())
-    if not uuids:
-        raise ConfigurationError("no GPU was found")
-    return found
+    Raises NoDriver, SourceUnavailable if no GPU can be read, or ConfigurationError.
+    """
+    match agent["source"]:
+        case "nvml":
+            return await _find_by_driver(agent)
+        case "dcgm":
+            return await _find_by_dcgm(agent)
+        case "amd":
+            meter = ExporterMeter(agent["amd_url"].split(","), parse_amd)
+            return Hardware(await listed_by(meter), agent)
+        case "prometheus":
+            return await _find_by_prometheus(agent)
+    raise ConfigurationError(f"the source {agent['source']} cannot find GPUs")
 
 
 def synthetic() -> Hardware:
@@ -71,11 +89,59 @@ def synthetic() -> Hardware:
     return Hardware(uuids, {"source": "self-made"}, "synthetic")
 
 
-def _model_name() -> str | None:
-    with suppress(pynvml.NVMLError):
+async def _find_by_dcgm(agent: Mapping[str, str]) -> Hardware:
+    models: list[str] = []
+
+    def parse(text: str) -> Readings:
+        models.extend(re.findall(r'[{,]modelName="([^"]+)"', text))
+        return parse_dcgm(text)
+
+    uuids = await listed_by(ExporterMeter(agent["dcgm_url"].split(","), parse))
+    return Hardware(uuids, agent, next(iter(models), None))
+
+
+async def _find_by_prometheus(agent: Mapping[str, str]) -> Hardware:
+    token_file = agent.get("prometheus_token_file")
+    server = Prometheus.with_token_file(
+        agent["prometheus_url"],
+        agent.get("prometheus_selector", ""),
+        Path(token_file) if token_file else None,
+    )
+    meter = PrometheusMeter(server, int(agent.get("prometheus_max_age_s", MAX_AGE_SECONDS)))
+    found = await _readable(meter, agent)
+    return replace(found, model=meter.model)
+
+
+async def _find_by_driver(agent: Mapping[str, str]) -> Hardware:
+    try:
         pynvml.nvmlInit()
-        try:
-            return str(pynvml.nvmlDeviceGetName(pynvml.nvmlDeviceGetHandleByIndex(0)))
-        finally:
+    except (pynvml.NVMLError_LibraryNotFound, pynvml.NVMLError_DriverNotLoaded) as error:
+        raise NoDriver(f"NVML cannot be initialised: {error}") from None
+    except pynvml.NVMLError as error:
+        raise SourceUnavailable(f"NVML cannot be initialised: {error}") from None
+    try:
+        is_attested = agent.get("attested", "").lower() == "true"
+        meter = NvmlMeter(pynvml, deadline_seconds=_READING_SECONDS, with_pdi=is_attested)
+        return _with_model(await _readable(meter, agent))
+    finally:
+        with suppress(pynvml.NVMLError):
             pynvml.nvmlShutdown()
-    return None
+
+
+async def _readable(meter: Meter, agent: Mapping[str, str]) -> Hardware:
+    try:
+        readings = await meter.read()
+    finally:
+        await meter.close()
+    if not readings.gpus:
+        raise SourceUnavailable("; ".join(readings.missing) or "no GPU may be used here")
+    return Hardware([gpu.uuid for gpu in readings.gpus], agent, left_out=readings.missing)
+
+
+def _with_model(found: Hardware) -> Hardware:
+    """Ask the driver for a working GPU's name and power limit, as far as it knows them."""
+    with suppress(pynvml.NVMLError):
+        handle = pynvml.nvmlDeviceGetHandleByUUID(split_name(found.uuids[0]).base)
+        found = replace(found, model=str(pynvml.nvmlDeviceGetName(handle)))
+        found = replace(found, max_watts=pynvml.nvmlDeviceGetPowerManagementLimit(handle) // 1_000)
+    return found

@@ -6,6 +6,7 @@ Each function sends its party's transactions, and returns instructions for whoev
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from rackstream.chain import roles
@@ -14,8 +15,8 @@ from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.announcements import Announcement
 from rackstream.domain.signing.eip712 import TypedMessage
-from rackstream.errors import Conflict, PeerUnavailable
-from rackstream.features.clusters import spec_changes
+from rackstream.errors import Conflict, PeerUnavailable, RackstreamError
+from rackstream.features.clusters import gpu_manifests, spec_changes
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform import joining
 from rackstream.features.platform.plans import make_minter
@@ -121,6 +122,12 @@ async def operator_steps(run: Run, config: Config) -> list[str]:
     if not await has_gpus(platform, config):
         command = f"rackstream cluster spec schedule {cluster_id} --gpus {manifest}"
         steps.append(f"Send {manifest} to the {party}, who registers the GPUs: `{command}`.")
+        if await _may_replace_gpus(platform, config):
+            steps.append(
+                f"Caution: {manifest} would replace the GPUs that are registered. To add this"
+                " machine to them instead, run `rackstream apply --add-gpus FILE` with that file on"
+                " the first machine."
+            )
     status = (await platform.cluster(cluster_id)).status
     if status in NOT_LIVE:
         command = f"rackstream cluster go-live {cluster_id}{' --certificate DOCUMENT' * is_offered}"
@@ -139,6 +146,19 @@ async def appointment(platform: Platform, cluster_id: int, account: str) -> str:
         "The offering's terms name the operator. Sponsor, trustee and lenders can appoint another:"
         f" `rackstream consent request {cluster_id} --operator {account}`"
     )
+
+
+async def _may_replace_gpus(platform: Platform, config: Config) -> bool:
+    """Whether the cluster has GPUs, and no reporter shows that the manifest lists all of them."""
+    cluster_id = config.gpus.cluster_id
+    spec, from_epoch = await platform.registry.spec_at(cluster_id, UINT32_MAX)
+    if not any(spec.gpu_set_root):
+        return False
+    for url in await reporter_urls(platform, config):
+        with suppress(RackstreamError):
+            registered = gpu_manifests.download(url, cluster_id, from_epoch)
+            return any(gpu.gpu_id not in config.gpus for gpu in registered)
+    return True
 
 
 async def has_gpus(platform: Platform, config: Config) -> bool:

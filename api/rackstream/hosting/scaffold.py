@@ -16,12 +16,17 @@ from typing import Final, Literal
 
 from pydantic.alias_generators import to_camel
 
+from rackstream.chain import deployments
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import text_of
 from rackstream.config_files import read_text
+from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.features.clusters import gpu_manifests
-from rackstream.features.clusters.gpu_models import find_gpu_model, gpu_model_or_guess
+from rackstream.features.clusters.gpu_models import find_gpu_model
+from rackstream.features.clusters.spec_changes import spec_at
 from rackstream.features.clusters.template import cluster_lines, line
 from rackstream.features.payments.model_servers import ModelServer, discover
 from rackstream.features.platform.joining import join
@@ -29,16 +34,18 @@ from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
 from rackstream.hosting.config import OWN_PLATFORM, SERVICES
+from rackstream.hosting.growth import NODE_ACCOUNT, NODE_STEPS
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.keystores import ensure_key, write_private
 from rackstream.hosting.own_platform import require_test_network
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls, open_platform
 from rackstream.kit.processes import is_listening
-from rackstream.types import Address
+from rackstream.types import UINT32_MAX, Address
 
 _MANIFEST: Final = "gpus.json"
 _AGENT_PORT: Final = 8_400
+_OTHER_SOURCES: Final = "name your monitoring with --prometheus, --dcgm-url or --amd-url"
 _OWNER: Final = "keys/owner.json"
 
 
@@ -57,8 +64,11 @@ class Answers:
     gpu: str | None
     dcgm_url: str | None
     amd_url: str | None
+    prometheus: str | None
+    selector: str | None
+    token_file: Path | None
     account: str | None
-    party: Literal["operator", "founder", "reporter"]
+    party: Literal["operator", "founder", "reporter", "node"]
     cluster_id: int | None
     url: str | None
     stablecoin: Address | None
@@ -70,8 +80,26 @@ class Answers:
         return self.platform == OWN_PLATFORM
 
     @property
+    def source(self) -> dict[str, str]:
+        """The settings that say where the agent reads the GPUs."""
+        if self.dcgm_url:
+            return {"source": "dcgm", "dcgm_url": self.dcgm_url}
+        if self.amd_url:
+            return {"source": "amd", "amd_url": self.amd_url}
+        if not self.prometheus:
+            return {"source": "nvml"}
+        settings = {"source": "prometheus", "prometheus_url": self.prometheus}
+        if self.selector:
+            settings["prometheus_selector"] = self.selector
+        if self.token_file:
+            settings["prometheus_token_file"] = str(self.token_file.resolve())
+        return settings
+
+    @property
     def services(self) -> list[str]:
         """The services to run. The first one gets the public URL."""
+        if self.party == "node":
+            return ["agent"]
         if self.party != "operator":
             return ["web", "keeper", "admissions"] if self.party == "founder" else ["reporter"]
         names = [*["gateway"] * bool(self.model_servers), "agent", "keeper", "web"]
@@ -87,7 +115,8 @@ class _Chain:
     cluster_id: int
     now: int
     wei_per_gas: int
-    is_test_money: bool
+    deployment: Deployment
+    is_attested: bool
     apply_url: str | None
 
 
@@ -103,6 +132,9 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     keys = folder / "keys"
     if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
         raise ConfigurationError(f"{folder / _MANIFEST} is of another set-up: use another folder")
+    if answers.party == "node" and found is not None:
+        _create_node(path, answers, chain, found, say)
+        return
     owner = own_account or ensure_key(keys, "owner")
     addresses = {name: ensure_key(keys, name) for name in [*services, "gas"] if name != "web"}
     written = path.name
@@ -143,6 +175,26 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         say("\nThen: rackstream apply")
 
 
+def _create_node(
+    path: Path, answers: Answers, chain: _Chain, found: Hardware, say: Callable[[str], None]
+) -> None:
+    """Set up a further machine of a cluster. Its only key signs samples, and needs no coins."""
+    folder = path.parent
+    agent = ensure_key(folder / "keys", "agent")
+    manifest = found.manifest(chain.cluster_id, agent, epoch_start(epoch_at(chain.now)))
+    gpu_manifests.write(folder / _MANIFEST, manifest)
+    if "://" in answers.platform:
+        deployments.save(folder / deployments.DIRECTORY, chain.deployment)
+    lines = [
+        *_top_lines(replace(answers, account=NODE_ACCOUNT), folder, chain.chain_id),
+        *_cluster_lines(answers, found),
+        *_service_lines(answers, found),
+    ]
+    write_private(path, "\n".join(lines))
+    say(f"Wrote {path.name}, {_MANIFEST} ({counted(len(manifest), 'GPU')}) and the agent's key.")
+    say(NODE_STEPS)
+
+
 async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None]) -> _Chain:
     urls = node_urls(answers.rpc_url)
     chain_id = await chain_id_of(urls)
@@ -158,30 +210,52 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
         connection, "none" if answers.is_own or is_joining else "sources", say
     )
     try:
+        is_attested = False
         if cluster_id := answers.cluster_id:
             await platform.cluster(cluster_id)
+            spec = await spec_at(platform, cluster_id, UINT32_MAX)
+            is_attested = split_name(text_of(bytes(spec["gpuModel"]))).family is not None
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
-        now, wei_per_gas = await platform.now(), await gas.wei_per_gas(platform.client)
-        is_test_money = platform.deployment.is_test_money
-        return _Chain(chain_id, cluster_id or 1, now, wei_per_gas, is_test_money, apply_url)
+        return _Chain(
+            chain_id=chain_id,
+            cluster_id=cluster_id or 1,
+            now=await platform.now(),
+            wei_per_gas=await gas.wei_per_gas(platform.client),
+            deployment=platform.deployment,
+            is_attested=is_attested,
+            apply_url=apply_url,
+        )
     finally:
         await platform.client.close()
 
 
 async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]) -> Hardware:
+    source = answers.source
+    if chain.is_attested and source["source"] == "nvml":
+        source["attested"] = "true"
+    elif chain.is_attested:
+        say("warning: this cluster is attested, so each node needs an agent: `init --as node`.")
     try:
-        found = await hardware.find(answers.dcgm_url, answers.amd_url)
-    except (SourceUnavailable, ConfigurationError) as error:
-        if answers.dcgm_url or answers.amd_url:
-            raise
-        if not (answers.is_own or (answers.cluster_id and chain.is_test_money)):
+        found = await hardware.find(source)
+    except hardware.NoDriver as error:
+        may_pretend = answers.is_own or (answers.cluster_id and chain.deployment.is_test_money)
+        if not may_pretend or answers.party == "node":
             raise ConfigurationError(
-                f"no NVIDIA GPU was found ({error.message}). Run this on the GPU machine, or name"
-                " an exporter with --dcgm-url or --amd-url"
+                f"no NVIDIA GPU was found ({error.message}). Run this on the GPU machine, or"
+                f" {_OTHER_SOURCES}"
             ) from error
         say("No NVIDIA GPU was found, so the cluster gets synthetic ones.")
         return hardware.synthetic()
+    except SourceUnavailable as error:
+        if source["source"] != "nvml":
+            raise
+        raise ConfigurationError(
+            f"NVIDIA's driver is installed, but no GPU can be measured: {error.message}. Mend"
+            f" that, or {_OTHER_SOURCES}"
+        ) from error
+    for reason in found.left_out:
+        say(f"warning: left out: {reason}. Once it works, `rackstream apply --find-gpus` adds it.")
     if answers.cluster_id is None and find_gpu_model(answers.gpu or found.model or "") is None:
         say("The GPU model is not known (--gpu names it), so its figures are guesses.")
     return found
@@ -197,7 +271,7 @@ def _top_lines(answers: Answers, folder: Path, chain_id: int) -> list[str]:
         line("rpcUrl", answers.rpc_url),
         line("chainId", chain_id),
         line("platform", platform, '"own", or the URL or folder of a platform\'s record'),
-        *[reporters] * (answers.party == "operator"),
+        *[reporters] * (answers.party in ("operator", "node")),
         line("account", answers.account or _OWNER, "the account that `apply` signs with"),
         *([line("stablecoin", answers.stablecoin)] if answers.stablecoin else []),
         "",
@@ -207,7 +281,8 @@ def _top_lines(answers: Answers, folder: Path, chain_id: int) -> list[str]:
 def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
     if answers.cluster_id:
         return ["[cluster]", line("id", answers.cluster_id), line("gpuManifest", _MANIFEST), ""]
-    model, count = gpu_model_or_guess(answers.gpu or found.model or ""), len(found.uuids)
+    model = found.figures(answers.gpu)
+    count = len(found.uuids)
     return [
         *cluster_lines(model, count, name=answers.name, manifest=_MANIFEST, section="cluster"),
         "",
@@ -245,7 +320,7 @@ def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
     for name in [name for name in SERVICES if name in answers.services]:
         yield f"[{name}]"
         if name == "agent" and found:
-            yield from (line(key, value) for key, value in found.agent.items())
+            yield from (line(to_camel(key), value) for key, value in found.agent.items())
         if name == "admissions" and answers.stablecoin is None:
             yield line("admitAll", True, "test dollars only: every applicant is admitted")
             yield line("faucetDayUsd", 1_000_000)

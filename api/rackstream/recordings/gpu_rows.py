@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -12,6 +11,8 @@ from itertools import chain, islice
 from typing import Final
 
 from rackstream.errors import TableRefused
+from rackstream.recordings import gpu_columns
+from rackstream.recordings.saved_logs import plain_table
 from rackstream.tables.columns import Column
 from rackstream.tables.header import HEADER_ROWS, bad_cell, shown
 from rackstream.tables.layout import Layout
@@ -37,17 +38,13 @@ _HOST: Final = Column(
 )
 COLUMNS: Final = (_TIME, DATE, _VALUE, _GPU, _HOST, _INDEX)
 
-_GPU_NAME: Final = re.compile(r"gpu[\W_]{0,3}(?:\d|[0-9a-f]{8})", re.IGNORECASE)
-_OTHER_METRIC: Final = re.compile(
-    r"temp|power|watt|mem|clock|fan|coder|\b(?:W|MiB|MHz)\b|°", re.IGNORECASE
-)
-_STATISTIC: Final = re.compile(
-    r"(?<![a-z])(?:(mean|avg|average)|min|max|median|std|p50|p9\d|sum|total)(?![a-z])", re.I
-)
+_WITHOUT_GPU: Final = (_TIME, DATE, _VALUE, _HOST)
+_SAME_MOMENT_US: Final = 400_000
 
 _WHOLES: Final = {"": 100, "%": 100, "percent": 100, "pct": 100, "ratio": 1}
 """The utilisation value that means "fully busy", for each unit."""
 
+_SHOWN_COLUMNS: Final = 4
 _CACHED_NUMBERS: Final = 100_000
 
 
@@ -60,18 +57,23 @@ class GpuRows:
     """
 
     def __init__(self, lines: Iterable[str], layout: Layout) -> None:
-        rest = iter(lines)
+        self._notes: list[str] = []
+        self._lacks_gpu: TableRefused | None = None
+        rest = plain_table(lines, self._notes)
         start = list(islice(rest, HEADER_ROWS))
         wide_layout = _wide_layout(start, layout)
-        self._gpus: list[tuple[str, _Values]] = []
+        self._gpus: list[tuple[str, list[_Values]]] = []
         self._pattern, self._unit = _pattern_and_unit(layout.columns.get("gpu", "*"))
         if wide_layout is None:
-            self._rows = _long_rows(chain(start, rest), layout)
+            self._rows = self._long_rows(start, rest, layout)
         else:
             self._rows = Rows(chain(start, rest), [_TIME, DATE], wide_layout)
             self._select_gpus()
         self.timed = TimedRows(self._rows)
-        self.notes = self._rows.notes
+
+    def notes(self) -> list[str]:
+        """Say what was skipped or assumed, once all rows are read."""
+        return [*self._rows.notes(), *self._notes]
 
     @property
     def ratio_remedy(self) -> str:
@@ -82,7 +84,35 @@ class GpuRows:
         return rows.layout.remedy(rows.place("value").setting("value", "ratio"))
 
     def __iter__(self) -> Iterator[tuple[int, int, int | None, str]]:
+        if self._lacks_gpu is not None:
+            return self._single(self._lacks_gpu)
         return self._wide() if self._gpus else self._long()
+
+    def _long_rows(self, start: list[str], rest: Iterator[str], layout: Layout) -> Rows:
+        try:
+            return Rows(chain(start, rest), COLUMNS, layout)
+        except TableRefused as error:
+            if error.rule.startswith("column gpu is missing"):
+                self._lacks_gpu = error
+                self._notes.append("No column names the GPUs, so each host counts as one GPU.")
+                return Rows(chain(start, rest), _WITHOUT_GPU, layout)
+            if not error.rule.startswith("column value is missing"):
+                raise
+            remedy = layout.remedy("gpu=*", "gpu=PREFIX*")
+            rule = f"{error.rule}. If each GPU has a column, {remedy}"
+            raise TableRefused(rule, row=error.row) from None
+
+    def _single(self, refusal: TableRefused) -> Iterator[tuple[int, int, int | None, str]]:
+        """Read the log of one GPU. Two rows of one moment show that it is of several."""
+        rows = self._rows
+        parse = _Values(rows.unit_of("value", _WHOLES), rows.place("value").name).parse
+        last_times: dict[str, int] = {}
+        for row, at_us, (_, _, busy, host) in self.timed:
+            identity = host.strip() or "GPU"
+            if identity in last_times and at_us - last_times[identity] < _SAME_MOMENT_US:
+                raise refusal
+            last_times[identity] = at_us
+            yield row, (at_us + 500) // 1_000, parse(busy, row), identity
 
     def _long(self) -> Iterator[tuple[int, int, int | None, str]]:
         rows = self._rows
@@ -105,53 +135,49 @@ class GpuRows:
 
     def _wide(self) -> Iterator[tuple[int, int, int | None, str]]:
         for row, at_us, (_, _, *cells) in self.timed:
-            for (identity, values), busy in zip(self._gpus, cells, strict=True):
-                yield row, (at_us + 500) // 1_000, values.parse(busy, row), identity
+            unread = iter(cells)
+            for identity, columns in self._gpus:
+                found = [values.parse(next(unread), row) for values in columns]
+                busy_bps = max((bps for bps in found if bps is not None), default=None)
+                yield row, (at_us + 500) // 1_000, busy_bps, identity
 
     def _select_gpus(self) -> None:
         others, pattern = self._rows.other_columns(), self._pattern.casefold()
         names = {i: name for i, name in others.items() if fnmatchcase(name.casefold(), pattern)}
         if not names:
             raise TableRefused(f"no column besides the time matches {shown(self._pattern)}")
-        name, count = Counter(names.values()).most_common(1)[0]
+        measured = gpu_columns.without_derived(names)
+        self._rows.left_out["Columns derived from others"] = len(names) - len(measured)
+        measured = self._without_other_metrics(measured)
+        counts = Counter(name for name in measured.values() if not gpu_columns.unique_name(name))
+        name, count = next(iter(counts.most_common(1)), ("", 0))
         if count > 1:
             raise TableRefused(
                 f"{count} columns are called {shown(name)}: give each GPU its own name, for"
                 " example with its host"
             )
-        measured = _without_derived(names)
-        self._rows.left_out["Columns derived from others"] = len(names) - len(measured)
         unit = self._unit
         if unit not in _WHOLES:
             raise TableRefused(f"the GPUs' unit is {shown(unit)}, expected % or ratio", value=unit)
-        known: dict[str, int | None] = {}
-        self._gpus = [(name, _Values(_WHOLES[unit], name, known)) for name in measured.values()]
-        self._rows.select(measured)
+        known: dict[int, dict[str, int | None]] = {whole: {} for whole in _WHOLES.values()}
 
+        def values_of(name: str) -> _Values:
+            whole = 1 if gpu_columns.is_ratio(name) else _WHOLES[unit]
+            return _Values(whole, name, known[whole])
 
-def _without_derived(names: Mapping[int, str]) -> dict[int, str]:
-    """Drop columns of totals and statistics. For a GPU with only statistics, keep its mean."""
-    by_gpu: dict[str, list[tuple[int, int]]] = {}
-    for index, name in names.items():
-        found = _STATISTIC.findall(name)  # "" for each statistic other than a mean
-        gpu = re.sub(r"[\W_]+", " ", _STATISTIC.sub("", name)).strip().casefold()
-        if gpu not in ("", "gpu", "gpus"):
-            by_gpu.setdefault(gpu, []).append((len(found) + found.count(""), index))
-    kept = {min(group)[1] for group in by_gpu.values()}
-    kept |= {index for index, name in names.items() if not _STATISTIC.search(name)}
-    return {index: name for index, name in names.items() if index in kept} or dict(names)
+        for identity, indexes in gpu_columns.by_gpu(measured).items():
+            self._gpus.append((identity, [values_of(measured[index]) for index in indexes]))
+            self._rows.select(indexes)
 
-
-def _long_rows(lines: Iterable[str], layout: Layout) -> Rows:
-    try:
-        return Rows(lines, COLUMNS, layout)
-    except TableRefused as error:
-        if not error.rule.startswith("column value is missing"):
-            raise
-        remedy = layout.remedy("gpu=*", "gpu=PREFIX*")
-        raise TableRefused(
-            f"{error.rule}. If each GPU has a column, {remedy}", row=error.row
-        ) from None
+    def _without_other_metrics(self, names: Mapping[int, str]) -> dict[int, str]:
+        kept = gpu_columns.without_other_metrics(names)
+        dropped = [shown(name) for index, name in names.items() if index not in kept]
+        listed = ", ".join(dropped[:_SHOWN_COLUMNS])
+        if not kept:
+            raise TableRefused(f"no column is a GPU's utilisation: {listed} hold something else")
+        if dropped:
+            self._notes.append(f"Columns that are no GPU: {len(dropped):,}, such as {listed}.")
+        return kept
 
 
 def _pattern_and_unit(given: str) -> tuple[str, str]:
@@ -168,10 +194,11 @@ def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
     if gpu is not None:
         return wide if "*" in gpu else None
     try:
-        names = _without_derived(Rows(start, [_TIME, DATE], wide).other_columns()).values()
+        others = Rows(start, [_TIME, DATE], wide).other_columns()
     except TableRefused:
         return None
-    is_wide = all(_GPU_NAME.search(name) and not _OTHER_METRIC.search(name) for name in names)
+    names = gpu_columns.without_other_metrics(gpu_columns.without_derived(others)).values()
+    is_wide = all(map(gpu_columns.is_gpu_name, names))
     return wide if names and is_wide else None
 
 

@@ -6,6 +6,7 @@ from array import array
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from operator import itemgetter
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
@@ -30,6 +31,15 @@ class PowerModel:
         """Return the energy used in `for_ms` at this utilisation, in 1/10,000 millijoules."""
         return for_ms * (self.idle_watts * BPS + (self.peak_watts - self.idle_watts) * busy_bps)
 
+    def counter_mj(self, series: TraceSeries) -> array[int]:
+        """Return the energy counter at each of a GPU's samples, and at the end of its last one."""
+        covers = map(series.cover_ms, range(len(series.at_ms)))
+        scaled = accumulate(map(self.scaled_mj, series.busy_bps, covers), initial=0)
+        return array("Q", (energy // BPS for energy in scaled))
+
+    def __str__(self) -> str:
+        return f"{self.idle_watts} W when idle, rising to {self.peak_watts} W when busy"
+
 
 class _Playback:
     """Plays back one GPU's samples, shifted in time and optionally repeated."""
@@ -42,13 +52,9 @@ class _Playback:
         self._gpu = series.gpu_id
         self._at_ms = array("q", (at + shift_ms for at in series.at_ms))
         self._busy_bps = series.busy_bps
-        self._energy_mj = array("Q")
-        scaled = 0
-        for index, busy in enumerate(series.busy_bps):
-            self._energy_mj.append(scaled // BPS)
-            scaled += power.scaled_mj(busy, series.cover_ms(index))
+        self._energy_mj = power.counter_mj(series)
         # In a repeated series, the first sample follows the last one after one interval.
-        self._period_mj = scaled // BPS
+        self._period_mj = self._energy_mj.pop()
         self._period_ms = (
             series.until_ms - series.from_ms + series.interval_ms if is_repeated else 0
         )

@@ -15,6 +15,7 @@ from operator import gt
 from typing import Final, overload
 
 from rackstream.errors import TableRefused
+from rackstream.recordings.saved_logs import without_cut_row
 from rackstream.tables.columns import Column
 from rackstream.tables.header import bad_cell
 from rackstream.tables.layout import NO_LAYOUT, Layout
@@ -37,6 +38,8 @@ COLUMNS: Final = (
         "num model requests", "api requests", "num requests", "request count", "total requests",
         "number of requests", "requests",
     ), is_required=False),
+    Column("cache_read", ("cache read input tokens",), is_required=False),
+    Column("cache_write", ("cache creation input tokens",), is_required=False),
 )  # fmt: skip
 
 MAX_TOKENS: Final = 1_000_000
@@ -130,14 +133,22 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
     """
     at_us, context, generated = array("q"), array("i"), array("i")
     without_tokens = 0
-    rows = Rows(lines, COLUMNS, layout)
-    timed, inputs, outputs = TimedRows(rows), _Tokens(rows, "input"), _Tokens(rows, "output")
-    for row, at, (_, _, prompt, response, count) in timed:
+    notes: list[str] = []
+    rows = Rows(without_cut_row(lines, notes), COLUMNS, layout)
+    timed = TimedRows(rows)
+    inputs = _Tokens(rows, "input")
+    outputs = _Tokens(rows, "output")
+    # Anthropic's `input_tokens` leaves the cached ones out. OpenAI's `prompt_tokens` has them.
+    adds_cached = rows.place("input").is_named(["input tokens"])
+    for row, at, (_, _, prompt, response, count, *cached) in timed:
         if count and (parse_count(count, ",") or 0) > 1:
             name, remedy = rows.place("count").name, layout.remedy("count=-")
             rule = "counts several requests: use a log with a row for each. If the row is one,"
             raise bad_cell(name, count, row, f"{rule} {remedy}")
-        read, written = inputs.parse(prompt, row), outputs.parse(response, row)
+        read = inputs.parse(prompt, row)
+        if adds_cached and any(cached):
+            read = (read or 0) + sum(inputs.parse(cell, row) or 0 for cell in cached)
+        written = outputs.parse(response, row)
         if not read or not written:
             without_tokens += 1
             continue
@@ -166,7 +177,9 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
         )
     since_first = array("q", (at - first for at in at_us))
     doubt = f"The requests' times were read as seconds: {span // _MILLION:,} in all."
-    doubts = (*rows.notes(), doubt + if_milliseconds) if remedy else tuple(rows.notes())
+    if remedy:
+        notes.append(doubt + if_milliseconds)
+    doubts = (*rows.notes(), *notes)
     return LlmTrace(name, CompactRequests(since_first, context, generated), without_tokens, doubts)
 
 

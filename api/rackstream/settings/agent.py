@@ -44,6 +44,7 @@ class SourceKind(StrEnum):
     NVML = "nvml"
     DCGM = "dcgm"
     AMD = "amd"
+    PROMETHEUS = "prometheus"
     PUSH = "push"
     TRACE = "trace"
     SELF_MADE = "self-made"
@@ -71,8 +72,8 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     source: SourceKind
     """The source of samples: nvml (NVIDIA's library), dcgm (NVIDIA's dcgm-exporter), amd (AMD's
-    Device Metrics Exporter), push (readings that your monitoring posts to PORT), trace (a
-    recording) or self-made (a generated recording).
+    Device Metrics Exporter), prometheus (the dcgm-exporters of a fleet), push (readings that your
+    monitoring posts to PORT), trace (a recording) or self-made (a generated recording).
     """
 
     data_dir: Path
@@ -107,6 +108,18 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     amd_url: str = "http://127.0.0.1:5000/metrics"
     """URLs of the metrics of all AMD Device Metrics Exporters to read, separated by commas."""
+
+    prometheus_url: str = "http://127.0.0.1:9090"
+    """Base URL of the Prometheus that scrapes the dcgm-exporters."""
+
+    prometheus_selector: str = ""
+    """Labels that choose the GPUs in Prometheus, such as `cluster="a"`. Default: all."""
+
+    prometheus_token_file: Path | None = None
+    """File with a bearer token for Prometheus."""
+
+    prometheus_max_age_s: int = Field(90, ge=1, le=600)
+    """A GPU is down if its last scrape is older than this. Set it above the scrape interval."""
 
     push_token_file: Path | None = None
     """File with the token that each post of readings must bring. Required for the source push,
@@ -275,6 +288,8 @@ class AgentSettings(DirectorySettings, KeySettings):
             raise ValueError("RACKSTREAM_AGENT_ATTEST_COMMAND is empty")
         if self.source is SourceKind.AMD:
             raise ValueError("only NVIDIA's GPUs can attest")
+        if self.source is SourceKind.PROMETHEUS:
+            raise ValueError("an attested cluster needs an agent on each node, to reach its chips")
         lacks_names = self.source is SourceKind.DCGM and not self.gpus
         if lacks_names or not all(split_name(name).pdi for name in self.gpus):
             raise ValueError(

@@ -59,6 +59,8 @@ class NvmlStandIn:
     NVMLError_NotSupported = pynvml.NVMLError_NotSupported
     NVMLError_NoPermission = pynvml.NVMLError_NoPermission
     NVMLError_LibraryNotFound = pynvml.NVMLError_LibraryNotFound
+    NVMLError_DriverNotLoaded = pynvml.NVMLError_DriverNotLoaded
+    NVMLError_FunctionNotFound = pynvml.NVMLError_FunctionNotFound
     nvmlEventTypeXidCriticalError = pynvml.nvmlEventTypeXidCriticalError
     NVML_SUCCESS = pynvml.NVML_SUCCESS
     NVML_NVLINK_MAX_LINKS = pynvml.NVML_NVLINK_MAX_LINKS
@@ -89,6 +91,15 @@ class NvmlStandIn:
 
     def nvmlDeviceGetUUID(self, gpu: Gpu) -> Any:
         return _supported(gpu.uuid)
+
+    def nvmlDeviceGetHandleByUUID(self, uuid: str) -> Gpu:
+        return next(gpu for gpu in self.gpus if str(gpu.uuid).startswith(uuid))
+
+    def nvmlDeviceGetName(self, gpu: Gpu) -> str:
+        return "NVIDIA GB200"
+
+    def nvmlDeviceGetPowerManagementLimit(self, gpu: Gpu) -> int:
+        return 1_150_000
 
     def nvmlDeviceGetMigMode(self, gpu: Gpu) -> list[int]:
         return [int(gpu.is_mig)] * 2

@@ -118,13 +118,15 @@ def test_parse_dcgm__busy_mig_instance__is_busy_although_gpu_util_is_0():
     text = instance(1, "3g.40gb", "DCGM_FI_DEV_GPU_UTIL", 0)
     text += instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0.98)
     text += 'DCGM_FI_DEV_POWER_USAGE{gpu="0",UUID="GPU-m"} 412.5\n'
-    assert parse_dcgm(text).gpus == (Reading("GPU-m", 9_800, None, 412_500, 0),)
+    assert parse_dcgm(text).gpus == (Reading("GPU-m", 9_800 * 3 // 7, None, 412_500, 0),)
 
 
 def test_parse_dcgm__mig_instances_of_different_size__weigh_by_their_slices():
     text = instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 1)
     text += instance(7, "1g.10gb+me", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0)
-    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [7_500]
+    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [30_000 // 7]
+    a30 = text.replace("}", ',modelName="NVIDIA A30"}')
+    assert [gpu.busy_bps for gpu in parse_dcgm(a30).gpus] == [7_500]
 
 
 def test_parse_dcgm__mig_without_profiling_metrics__is_missing_not_idle():
@@ -133,14 +135,14 @@ def test_parse_dcgm__mig_without_profiling_metrics__is_missing_not_idle():
         parse_dcgm(text)
 
 
-def test_parse_dcgm__instances_of_one_gpu__are_their_mean():
+def test_parse_dcgm__instances_of_one_gpu__add_up_and_leave_other_slices_idle():
     mig = "".join(
         f'DCGM_FI_PROF_GR_ENGINE_ACTIVE{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} {busy}\n'
         f'DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} 500\n'
         f'DCGM_FI_DEV_XID_ERRORS{{gpu="0",UUID="GPU-m",GPU_I_ID="{number}"}} {xid}\n'
         for number, busy, xid in ((1, 0.5, 13), (2, 0.1, 48))
     )
-    assert parse_dcgm(mig).gpus == (Reading("GPU-m", 3_000, 500, None, 48),)
+    assert parse_dcgm(mig).gpus == (Reading("GPU-m", 6_000 // 7, 500, None, 48),)
 
 
 @pytest.mark.parametrize("text", ["<html>502</html>\n", 'a{b="c} 1\n', "a b c d\n"])
@@ -224,7 +226,7 @@ def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once():
     busy = instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 1)
     text = "".join(busy.replace("}", f',pod="{pod}"}}') for pod in "abc")
     text += instance(2, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0)
-    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [5_000]
+    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [30_000 // 7]
 
 
 def test_parse_dcgm__no_uuid__names_the_label():

@@ -205,3 +205,18 @@ async def test_read__counter_at_0__has_the_power_from_then_on():
     assert (await meter.read()).gpus[0].power_mw == 500_000
     nvml.gpus[0].energy_mj = 7
     assert (await meter.read()).gpus[0].power_mw == 500_000
+
+
+async def test_read__event_that_names_another_gpu__counts_for_that_one():
+    healthy, faulty = Gpu("GPU-a"), Gpu("GPU-b")
+    nvml = NvmlStandIn(healthy, faulty)
+    meter = NvmlMeter(nvml, deadline_seconds=60)
+    await meter.read()
+    wait = nvml.nvmlEventSetWait_v2
+    nvml.nvmlEventSetWait_v2 = lambda events, _: wait([faulty] if healthy in events else [], 0)
+    nvml.xids.append((faulty, 48))
+
+    readings = [*(await meter.read()).gpus, *(await meter.read()).gpus]
+    await meter.close()
+
+    assert [(gpu.uuid, gpu.xid) for gpu in readings if gpu.xid] == [("GPU-b", 48)]

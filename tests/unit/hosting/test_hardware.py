@@ -16,6 +16,6 @@ async def test_find__dcgm_exporter__has_the_model_of_its_label(monkeypatch):
     meter = partial(ExporterMeter, client=httpx.AsyncClient(transport=transport))
     monkeypatch.setattr(hardware, "ExporterMeter", meter)
 
-    found = await hardware.find("http://127.0.0.1:9400/metrics", None)
+    found = await hardware.find({"source": "dcgm", "dcgm_url": "http://127.0.0.1:9400/metrics"})
 
     assert (found.uuids, found.model) == (["GPU-a"], "NVIDIA H100 80GB HBM3")

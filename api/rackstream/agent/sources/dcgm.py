@@ -11,8 +11,8 @@ Most health metrics (`_VITALS`) are off by default. `docs/kubernetes/dcgm-counte
 
 The label UUID identifies a GPU (uuid with --use-old-namespace). In MIG mode, each instance of a GPU
 has its own lines with the label GPU_I_ID. DCGM does not measure DCGM_FI_DEV_GPU_UTIL of instances,
-but the exporter can show 0 for it. So MIG mode uses only DCGM_FI_PROF_GR_ENGINE_ACTIVE, averaged
-over the instances and weighted by their compute slices.
+but the exporter can show 0 for it. So MIG mode uses only DCGM_FI_PROF_GR_ENGINE_ACTIVE. Each
+instance counts by its part of the GPU's compute slices, so unused slices are idle.
 
 The exporter repeats a line for each pod or job that uses a GPU. With --kubernetes-virtual-gpus, a
 pod's DCGM_FI_DEV_GPU_UTIL covers only that pod. So the line that names no pod is used instead.
@@ -22,7 +22,6 @@ An invalid or impossible value is reported and ignored. The remaining values are
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from dataclasses import dataclass, field
 from decimal import Decimal
@@ -40,13 +39,18 @@ from rackstream.agent.sources.exporter import (
 from rackstream.agent.sources.live import Reading, Readings
 from rackstream.agent.sources.sickness import Vitals, gravest_event
 from rackstream.errors import SourceUnavailable
+from rackstream.recordings.dcgm_labels import (
+    BUSY,
+    ENERGY,
+    ENGINE,
+    INSTANCE,
+    POWER,
+    XID,
+    part_of_gpu,
+    uuid_of,
+)
 from rackstream.types import BPS, UINT16_MAX
 
-_BUSY = "DCGM_FI_DEV_GPU_UTIL"
-_ENGINE = "DCGM_FI_PROF_GR_ENGINE_ACTIVE"
-_ENERGY = "DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION"
-_POWER = "DCGM_FI_DEV_POWER_USAGE"
-_XID = "DCGM_FI_DEV_XID_ERRORS"
 _VITALS = (
     ("DCGM_FI_DEV_ECC_DBE_VOL_TOTAL",),
     ("DCGM_FI_DEV_ROW_REMAP_FAILURE", "DCGM_FI_DEV_ROW_REMAP_FAILED"),
@@ -56,17 +60,16 @@ _VITALS = (
 """The metric for each field of `Vitals`, in order. Some have two names, as DCGM renamed them."""
 _FIRST_BLANK = 0x7FFFFFF0
 """DCGM uses numbers from this one up to mean "no value"."""
-_UNITS = {
+UNITS = {
     **{name: Unit(Decimal(1), _FIRST_BLANK - 1) for names in _VITALS for name in names},
-    _BUSY: PERCENT,
-    _ENGINE: SHARE,
-    _ENERGY: MILLIJOULES,
-    _POWER: WATTS,
-    _XID: Unit(Decimal(1), UINT16_MAX),
+    BUSY: PERCENT,
+    ENGINE: SHARE,
+    ENERGY: MILLIJOULES,
+    POWER: WATTS,
+    XID: Unit(Decimal(1), UINT16_MAX),
 }
 
 _POD_LABELS = ("pod", "pod_name")
-_SLICES = re.compile(r"(\d+)g\.")
 
 
 @dataclass(slots=True)
@@ -77,26 +80,25 @@ class _Seen:
 
     @property
     def is_mig(self) -> bool:
-        return any(line.labels.get("GPU_I_ID") for lines in self.lines.values() for line in lines)
+        return any(line.labels.get(INSTANCE) for lines in self.lines.values() for line in lines)
 
     def busy_bps(self) -> int | None:
         instances = {
-            number: (line.value, _slices(line))
-            for line in self.lines[_ENGINE]
-            if (number := line.labels.get("GPU_I_ID"))
+            number: line.value * part_of_gpu(line.labels)
+            for line in self.lines[ENGINE]
+            if (number := line.labels.get(INSTANCE))
         }.values()
         if instances:
-            slices = sum(weight for _, weight in instances)
-            return min(sum(busy * weight for busy, weight in instances) // slices, BPS)
-        lines = (not self.is_mig and self.lines[_BUSY]) or self.lines[_ENGINE]
+            return min(int(sum(instances)), BPS)
+        lines = (not self.is_mig and self.lines[BUSY]) or self.lines[ENGINE]
         own = [line for line in lines if not any(map(line.labels.get, _POD_LABELS))]
         return min(max(line.value for line in own or lines), BPS) if lines else None
 
     def reading(self, uuid: str, busy_bps: int) -> Reading:
         # Energy and power are for the whole board; every instance repeats them.
-        energy = max((line.value for line in self.lines[_ENERGY]), default=None)
-        power = max((line.value for line in self.lines[_POWER]), default=None)
-        xid = reduce(gravest_event, (line.value for line in self.lines[_XID]), 0)
+        energy = max((line.value for line in self.lines[ENERGY]), default=None)
+        power = max((line.value for line in self.lines[POWER]), default=None)
+        xid = reduce(gravest_event, (line.value for line in self.lines[XID]), 0)
         errors, remappings, action, clock_events = (
             max((line.value for name in names for line in self.lines[name]), default=None)
             for names in _VITALS
@@ -105,17 +107,16 @@ class _Seen:
         return Reading(uuid, busy_bps, energy, power, xid, vitals)
 
 
-def _slices(instance: Metric) -> int:
-    slices = _SLICES.search(instance.labels.get("GPU_I_PROFILE", ""))
-    return max(int(slices[1]), 1) if slices else 1
-
-
 def parse_dcgm(text: str) -> Readings:
     """Parse the exporter's metrics. Raises SourceUnavailable if no GPU reports its utilisation."""
-    metrics, missing = metrics_in(text, _UNITS)
+    return readings_of(*metrics_in(text, UNITS))
+
+
+def readings_of(metrics: list[Metric], missing: list[str]) -> Readings:
+    """Combine each GPU's metrics into a reading. `missing` has the messages so far."""
     gpus: defaultdict[str, _Seen] = defaultdict(_Seen)
     for metric in metrics:
-        if uuid := metric.labels.get("UUID") or metric.labels.get("uuid"):
+        if uuid := uuid_of(metric.labels):
             gpus[uuid].lines[metric.name].append(metric)
     if metrics and not gpus:
         missing.append("no line has the label UUID")
@@ -125,9 +126,9 @@ def parse_dcgm(text: str) -> Readings:
         if busy_bps is not None:
             readings.append(seen.reading(uuid, busy_bps))
         elif seen.is_mig:
-            missing.append(f"GPU {uuid} is in MIG mode and has no {_ENGINE}")
+            missing.append(f"GPU {uuid} is in MIG mode and has no {ENGINE}")
         else:
-            missing.append(f"GPU {uuid} has neither {_BUSY} nor {_ENGINE}")
+            missing.append(f"GPU {uuid} has neither {BUSY} nor {ENGINE}")
     if not readings:
-        raise SourceUnavailable("; ".join(missing) or f"no GPU has {_BUSY} or {_ENGINE}")
+        raise SourceUnavailable("; ".join(missing) or f"no GPU has {BUSY} or {ENGINE}")
     return Readings(tuple(readings), tuple(missing))

@@ -66,7 +66,7 @@ def metrics_in(text: str, units: Mapping[str, Unit]) -> tuple[list[Metric], list
             ((sample,),) = (family.samples for family in text_string_to_metric_families(line))
         except (ValueError, KeyError, IndexError):
             sample = None
-        value = None if sample is None else _integer(sample.value, unit)
+        value = None if sample is None else in_units(sample.value, unit)
         if sample is None or value is None:
             invalid.append(f"invalid metric: {line[:_SHOWN_CHARS]}")
         else:
@@ -74,7 +74,7 @@ def metrics_in(text: str, units: Mapping[str, Unit]) -> tuple[list[Metric], list
     return metrics, invalid
 
 
-def _integer(value: float, unit: Unit) -> int | None:
+def in_units(value: float, unit: Unit) -> int | None:
     """The value in whole units; None if it is not a number or out of range."""
     if not isfinite(value) or value < 0:
         return None
@@ -128,7 +128,7 @@ class ExporterMeter:
         self._energy: dict[str, tuple[int, float]] = {}
 
     async def read(self) -> Readings:
-        answers = await _together(map(self._read_host, self._urls))
+        answers = await self._read_all()
         stale = {gpu.uuid for gpu in answers.gpus if self._is_stale(gpu)}
         gpus = tuple(gpu for gpu in answers.gpus if gpu.uuid not in stale)
         reasons = (f"GPU {uuid}: the exporter's values do not change" for uuid in sorted(stale))
@@ -154,6 +154,9 @@ class ExporterMeter:
             self._energy[gpu.uuid] = gpu.energy_mj, now
             return False
         return now - since >= self._stale_seconds
+
+    async def _read_all(self) -> Readings:
+        return await _together(map(self._read_host, self._urls))
 
     async def _read_host(self, url: httpx.URL) -> Readings:
         try:

@@ -26,7 +26,7 @@ from typing import Any
 from rackstream.agent.sources.driver_calls import CallHangs, DriverCalls
 from rackstream.agent.sources.live import Reading, Readings
 from rackstream.agent.sources.sickness import Vitals, gravest_event
-from rackstream.domain.attestation.promise import name_with_pdi
+from rackstream.domain.attestation.promise import name_with_pdi, split_name
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.types import BPS
 
@@ -76,7 +76,7 @@ class _Gpu:
         if self._handle is None and not self._open():
             return None
         nvml, handle, state = self._nvml, self._handle, self._histories[self._uuid]
-        self._take_events(state)
+        self._take_events()
         self._needs_reset = False
         try:
             busy_percent = int(nvml.nvmlDeviceGetUtilizationRates(handle).gpu)
@@ -121,8 +121,7 @@ class _Gpu:
             handle = nvml.nvmlDeviceGetHandleByIndex(self._index)
         except nvml.NVMLError_NoPermission:
             return False
-        uuid = nvml.nvmlDeviceGetUUID(handle)
-        self._uuid = uuid.decode() if isinstance(uuid, bytes) else uuid
+        self._uuid = _text(nvml.nvmlDeviceGetUUID(handle))
         if self._with_pdi:
             try:
                 self._uuid = name_with_pdi(self._uuid, nvml.nvmlDeviceGetPdi(handle))
@@ -152,13 +151,30 @@ class _Gpu:
             self._needs_reset |= error.value == _RESET_REQUIRED
             return None
 
-    def _take_events(self, state: _GpuHistory) -> None:
+    def _take_events(self) -> None:
         while self.events is not None:
             try:
                 event = self._nvml.nvmlEventSetWait_v2(self.events, 0)
             except self._nvml.NVMLError:
                 return  # none is left, or the GPU is gone, which its next value shows
-            state.xid = gravest_event(state.xid, int(event.eventData))
+            if (history := self._history_of(event.device)) is not None:
+                history.xid = gravest_event(history.xid, int(event.eventData))
+
+    def _history_of(self, device: Any) -> _GpuHistory | None:
+        """Find the GPU that an event names. None if it is not one of this agent's."""
+        try:
+            uuid = _text(self._nvml.nvmlDeviceGetUUID(device))
+        except self._nvml.NVMLError:
+            # The event's GPU is lost. It is this one only if this one has no UUID either.
+            is_lost = self._ask(self._nvml.nvmlDeviceGetUUID) is None
+            return self._histories[self._uuid] if is_lost else None
+        known = list(self._histories.items())
+        return next((history for name, history in known if split_name(name).base == uuid), None)
+
+
+def _text(value: str | bytes) -> str:
+    """Older versions of nvidia-ml-py return bytes."""
+    return value.decode() if isinstance(value, bytes) else value
 
 
 class NvmlMeter:
@@ -226,7 +242,7 @@ class NvmlMeter:
         except (self._nvml.NVMLError, CallHangs) as error:
             gpu.has_failed = True
             return f"{gpu.name}: {error}"
-        if reading is not None:
+        if reading is not None and self._histories[reading.uuid].xid == reading.xid:
             # Clear the error only now: a reading that missed its deadline must not lose it.
             self._histories[reading.uuid].xid = 0
         return reading

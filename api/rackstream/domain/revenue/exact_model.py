@@ -162,9 +162,14 @@ class LifeModel:
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
         """Report the next `hours` hours, each of which uses `energy_wh`. The operator is not paid
         for the time of the `down_gpus` GPUs that are down. Their energy still counts."""
-        self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
+        gpu_seconds = (self.terms.gpu_count - down_gpus) * hours * HOUR
+        self.report_totals(hours, hours * energy_wh, gpu_seconds)
+
+    def report_totals(self, hours: int, energy_wh: int, paid_gpu_seconds: int) -> None:
+        """Report the next `hours` hours by their sums."""
+        self.available_gpu_seconds += paid_gpu_seconds
         self.hours += hours
-        self.energy_wh += hours * energy_wh
+        self.energy_wh += energy_wh
 
     def _cost(self, gpu_seconds: int, watt_seconds: int) -> int:
         terms = self.terms

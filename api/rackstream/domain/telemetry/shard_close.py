@@ -104,6 +104,21 @@ def close_shard(
     )
 
 
+def measure_periods(
+    intervals_ms: _Integers, samples: Columns, until: int, draining_xids: Collection[int]
+) -> list[Measured]:
+    """Sum an epoch's figures for each five minutes, from samples that need no root.
+
+    `samples` are sorted by GPU and time, and their column `gpu` is an index into `intervals_ms`.
+    All GPUs are in service up to `until`.
+    """
+    table = np.zeros(len(intervals_ms), _GPU)
+    table["interval"] = intervals_ms
+    table["until"] = until
+    periods, _ = _measure(table, np.arange(len(table)), samples, 0, draining_xids)
+    return periods
+
+
 def columns_of(stored: StoredBatches) -> list[BatchColumns]:
     return [*map(BatchColumns.from_block, stored.blocks), BatchColumns.from_packed(stored.packed)]
 

@@ -24,6 +24,13 @@ class GpuModel:
 
 
 _MODELS: Final = {
+    "GB300": GpuModel("GB300", 1_400, 190, 65_000, 550),
+    "GB200": GpuModel("GB200", 1_200, 170, 55_000, 450),
+    "B300": GpuModel("B300", 1_100, 160, 60_000, 500),
+    "GH200": GpuModel("GH200", 900, 100, 40_000, 220),
+    "GB10": GpuModel("GB10", 140, 10, 4_000, 40),
+    "PRO 6000 MAX Q": GpuModel("RTX-PRO-6000-Max-Q", 300, 20, 11_000, 110),
+    "PRO 6000": GpuModel("RTX-PRO-6000", 600, 35, 12_000, 130),
     "B200": GpuModel("B200", 1_000, 140, 55_000, 400),
     "H200 NVL": GpuModel("H200-NVL", 600, 75, 35_000, 230),
     "H200": GpuModel("H200-SXM5", 700, 90, 40_000, 250),

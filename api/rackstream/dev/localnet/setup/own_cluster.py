@@ -54,7 +54,7 @@ def find_sale(urls: Sequence[str], price: Price, key_file: Path | None) -> Sale:
 async def find_gpus() -> Hardware | str:
     """Return this machine's GPUs, or a message that says why none can be measured."""
     try:
-        return await hardware.find(None, None)
+        return await hardware.find({"source": "nvml"})
     except (ConfigurationError, SourceUnavailable) as error:
         return error.message
 

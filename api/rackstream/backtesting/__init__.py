@@ -1,0 +1,1 @@
+"""Computes what a cluster would have paid its holders, from its own monitoring."""

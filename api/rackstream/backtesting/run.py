@@ -1,0 +1,131 @@
+"""Defines `rackstream.backtest`, which reads its arguments and chooses the sources."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from importlib.util import find_spec
+from typing import Final
+
+import httpx
+
+from rackstream.backtesting.result import Backtest
+from rackstream.backtesting.summary import rent_income, summarise, token_income
+from rackstream.domain.payments.prices import Price
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.errors import ConfigurationError, InvalidInput, OutOfRange
+from rackstream.features.clusters import cluster_file
+from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.library import values
+from rackstream.library.values import Amount, File, Time, optional
+from rackstream.option_names import option, spelled_as
+from rackstream.proxies import exempt_loopback
+from rackstream.recordings.files import load_trace
+from rackstream.recordings.prometheus import Prometheus
+from rackstream.recordings.replay import PowerModel
+from rackstream.tables.layout import Layout
+from rackstream.tls import tls_context
+
+DEFAULT_DAYS: Final = 30
+MAX_DAYS: Final = 1_830
+
+_QUERY_SECONDS: Final = 150
+"""Longer than Prometheus's own limit, so that its message arrives."""
+
+
+@spelled_as("keywords")
+def backtest(
+    file: File,
+    *,
+    prometheus: str | None = None,
+    trace: File | None = None,
+    days: int | None = None,
+    until: Time | None = None,
+    rent: Amount | None = None,
+    input_price: Amount | None = None,
+    output_price: Amount | None = None,
+    selector: str = "",
+    vllm_selector: str | None = None,
+    token: str | None = None,
+    trace_layout: str = "",
+    progress: Callable[[float], None] = lambda _: None,
+) -> Backtest:
+    """Compute what the cluster in `file` would have paid its holders. It needs no chain.
+
+    Args:
+        prometheus: The URL of a Prometheus with the dcgm-exporter's metrics.
+        trace: Instead, a file of saved telemetry. `trace_layout` says how to read an unusual one.
+        days, until: The period to read from Prometheus. Default: the last 30 days.
+        rent: Dollars for a busy GPU-hour. Default: the price in the file's forecast.
+        input_price, output_price: Instead, dollars for a million of the tokens that vLLM counted.
+        selector: Labels that choose the GPUs, such as `'cluster="a"'`.
+        vllm_selector: Labels that choose vLLM's counters. Default: `selector`.
+        token: A bearer token for Prometheus.
+        progress: Called with the part that is done, from 0 to 1.
+    """
+    if find_spec("llvmlite") is None or find_spec("matplotlib") is None:
+        raise ConfigurationError("a backtest needs more packages: install rackstream[demo]")
+    # These need the packages above.
+    from rackstream.backtesting import tokens
+    from rackstream.backtesting.measuring import measure
+    from rackstream.backtesting.prometheus_history import PrometheusHistory
+    from rackstream.backtesting.trace_history import TraceHistory
+
+    if (prometheus is None) == (trace is None):
+        raise InvalidInput(f"give either {option('prometheus')} or {option('trace')}")
+    cluster = cluster_file.read(values.file("file", file), needs_gpus=False)
+    terms = cluster.outlook().deal.terms
+    power = PowerModel(int(cluster.spec["gpuIdlePowerWatts"]), terms.gpu_max_power_watts)
+    token_price = _token_price(rent, input_price, output_price)
+    income = rent_income(optional(values.dollars, "rent", rent), cluster)
+
+    if prometheus is None:
+        _refuse_for_trace(days=days, until=until, selector=selector, input_price=token_price)
+        layout = Layout.parse(trace_layout, option("trace_layout"))
+        saved = TraceHistory(load_trace(values.file("trace", trace), layout), power)
+        if (span := (saved.end_ms - saved.start_ms) // 1_000 // SECONDS_A_DAY) > MAX_DAYS:
+            raise OutOfRange("the trace's number of days", span, 0, MAX_DAYS)
+        return summarise(cluster, saved, measure(saved, terms, progress), income)
+
+    server = Prometheus(prometheus, selector, token)
+    period_ms = _period_ms(days, until)
+    exempt_loopback()
+    with httpx.Client(verify=tls_context(), timeout=_QUERY_SECONDS) as http:
+        if token_price is not None:
+            vllm = server if vllm_selector is None else replace(server, selector=vllm_selector)
+            inputs = tokens.tokens_by_day(http, vllm, tokens.INPUT, period_ms)
+            outputs = tokens.tokens_by_day(http, vllm, tokens.OUTPUT, period_ms)
+            income = token_income(token_price, inputs, outputs)
+        history = PrometheusHistory(
+            http, server, period_ms=period_ms, power=power, gpu_count=terms.gpu_count
+        )
+        return summarise(cluster, history, measure(history, terms, progress), income)
+
+
+def _token_price(rent: object, input_price: object, output_price: object) -> Price | None:
+    if input_price is None and output_price is None:
+        return None
+    if rent is not None or input_price is None or output_price is None:
+        prices = f"{option('input_price')} and {option('output_price')}"
+        raise InvalidInput(f"give either {option('rent')}, or both {prices}")
+    return Price(
+        values.dollars("input_price", input_price), values.dollars("output_price", output_price)
+    )
+
+
+def _refuse_for_trace(**given: object) -> None:
+    for name, value in given.items():
+        if value:
+            raise InvalidInput(
+                f"{option(name)} needs {option('prometheus')}: a trace is read whole"
+            )
+
+
+def _period_ms(days: object, until: object) -> range:
+    now = int(time.time())
+    end = epoch_start(epoch_at(now if until is None else values.time("until", until)))
+    if end > now:
+        raise InvalidInput(f"{option('until')} is {utc(end)}, which is in the future", value=end)
+    count = DEFAULT_DAYS if days is None else values.count("days", days, (1, MAX_DAYS))
+    return range((end - count * SECONDS_A_DAY) * 1_000, end * 1_000)

@@ -1,0 +1,135 @@
+"""Converts a saved answer of Prometheus's `query_range` to the lines of a table."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from rackstream.errors import TableRefused
+from rackstream.recordings.dcgm_labels import BUSY, ENGINE, INSTANCE, part_of_gpu, uuid_of
+
+MAX_CHARS: Final = 10**9
+
+_SERIES: Final = re.compile(r'\{\s*"metric"\s*:\s*(?=\{)')
+_POINTS: Final = re.compile(r'"values?"\s*:\s*\[')
+_DECODER: Final = json.JSONDecoder()
+
+PERCENT_FACTORS: Final = {
+    BUSY: 1,
+    ENGINE: 100,
+    "gpu_gfx_activity": 1,
+    "amd_gpu_gfx_activity": 1,
+    "nvidia_smi_utilization_gpu_ratio": 100,
+    "": 1,
+}
+"""The metrics of utilisation, the preferred one first. The result of `max by` has no name."""
+
+
+def is_prometheus_json(start: str) -> bool:
+    has_series = _SERIES.search(start) and _POINTS.search(start)
+    return start.lstrip().startswith(("{", "[")) and bool(has_series or '"resultType"' in start)
+
+
+def gpu_of(labels: Mapping[str, str]) -> str | None:
+    """Name a series' GPU, in a way that does not change with its pod. None if no label does."""
+    if unique := uuid_of(labels) or labels.get("serial_number"):
+        return unique
+    host = labels.get("Hostname") or labels.get("hostname") or labels.get("instance", "")
+    index = labels.get("gpu") or labels.get("gpu_id")
+    return index and f"{host}/{index}".lstrip("/")
+
+
+def table_of(lines: Iterable[str], notes: list[str]) -> Iterator[str]:
+    """Yield one row for each GPU and time. Adds to `notes` what was left out."""
+    text = _whole_text(lines)
+    yield "time (ms),value,uuid\n"
+    for gpu, starts in _series_by_gpu(text, notes).items():
+        quoted = gpu.replace('"', '""')
+        try:
+            series = [entry for start in starts if (entry := _decode(text, start, notes))]
+            merged = _merged(series)
+        except (KeyError, TypeError, ValueError, OverflowError):
+            raise TableRefused(
+                f"a series of {gpu} has no list of values: save the answer of /api/v1/query_range"
+            ) from None
+        for at_ms in sorted(merged):
+            yield f'{at_ms},{merged[at_ms]:.4f},"{quoted}"\n'
+
+
+def _whole_text(lines: Iterable[str]) -> str:
+    parts = []
+    size = 0
+    for line in lines:
+        size += len(line)
+        if size > MAX_CHARS:
+            raise TableRefused(
+                f"more than {MAX_CHARS:,} characters: use a longer step", limit=MAX_CHARS
+            )
+        parts.append(line)
+    return "".join(parts)
+
+
+def _series_by_gpu(text: str, notes: list[str]) -> dict[str, list[int]]:
+    """Find where each GPU's series begin. Only their labels are decoded, to save memory."""
+    starts: defaultdict[str, list[int]] = defaultdict(list)
+    others: Counter[str] = Counter()
+    for found in _SERIES.finditer(text):
+        if (labels := _decode(text, found.end(), notes)) is None:
+            break
+        metric = str(labels.get("__name__", ""))
+        if metric not in PERCENT_FACTORS:
+            others[metric] += 1
+        elif gpu := gpu_of(labels):
+            starts[str(gpu)].append(found.start())
+        else:
+            others["without a label UUID or gpu"] += 1
+    listed = ", ".join(f"{count:,} {kind}" for kind, count in others.most_common(5))
+    if not starts:
+        raise TableRefused(
+            f"no series has a GPU's utilisation ({listed or 'there is none'}): query {BUSY}"
+        )
+    if others:
+        notes.append(f"Series left out: {listed}.")
+    return starts
+
+
+def _decode(text: str, start: int, notes: list[str]) -> Any:
+    """Decode the object at `start`. Returns None if the file ends within it."""
+    try:
+        return _DECODER.raw_decode(text, start)[0]
+    except (ValueError, RecursionError):
+        if _SERIES.search(text, start + 1):
+            raise TableRefused(f"the JSON is damaged after character {start:,}") from None
+    notes.append("The file was cut off. Its last series, and any after it, are missing.")
+    return None
+
+
+def _merged(series: list[Any]) -> dict[int, float]:
+    """Merge one GPU's series into percentages by time. Of two pods' values the higher one counts,
+    and MIG instances add up by their size."""
+    by_source: defaultdict[tuple[str, str], dict[int, float]] = defaultdict(dict)
+    for entry in series:
+        labels = entry["metric"]
+        metric = labels.get("__name__", "")
+        instance = labels.get(INSTANCE, "")
+        if instance and metric == BUSY:
+            # DCGM does not measure this for instances, and shows 0.
+            continue
+        factor = PERCENT_FACTORS[metric] * float(part_of_gpu(labels) if instance else 1)
+        values = by_source[metric, instance]
+        for at, value in entry["values"]:
+            if math.isfinite(percent := float(value) * factor):
+                at_ms = round(float(at) * 1_000)
+                values[at_ms] = max(percent, values.get(at_ms, percent))
+    merged: dict[int, float] = {}
+    for metric in reversed(PERCENT_FACTORS):
+        merged |= by_source.pop((metric, ""), {})
+    instances: dict[int, float] = {}
+    for values in by_source.values():
+        for at_ms, percent in values.items():
+            instances[at_ms] = min(instances.get(at_ms, 0) + percent, 100)
+    return merged | instances

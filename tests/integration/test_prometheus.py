@@ -1,0 +1,190 @@
+"""The backtest, `init` and the agent's meter against a real Prometheus.
+
+The month has eight GPUs at 60 % and 450 W. Each day every GPU gets a new pod, whose series overlaps
+the old one's. The monitoring is down for three hours, and single GPUs have their own faults.
+"""
+
+import json
+import time
+
+import httpx
+import pytest
+from ape import chain
+
+import rackstream
+from rackstream.agent.sources.prometheus import PrometheusMeter
+from rackstream.backtesting import tokens
+from rackstream.errors import RackstreamError
+from rackstream.formatting import parse_utc
+from rackstream.hosting import config
+from rackstream.recordings.dcgm_labels import BUSY, ENERGY, ENGINE, POWER, XID
+from rackstream.recordings.prometheus import Prometheus
+from tests.support.hosting import run
+from tests.support.prometheus import backfill, cluster_file, line, prometheus
+
+HOUR = 3_600
+DAY = 24 * HOUR
+START = parse_utc("2026-11-01")
+UNTIL = "2026-12-01"
+OWN = 'cluster="a"'
+
+BLIND = range(10 * DAY, 10 * DAY + 3 * HOUR)
+DEAD = range(20 * DAY, 22 * DAY)
+FAULTY = range(5 * DAY, 5 * DAY + 6 * HOUR)
+UP_HOURS = 8 * (720 - 3) - 48 - 6
+
+
+def month():
+    for second in range(-600 + 17, 30 * DAY, 300):
+        if second in BLIND:
+            continue
+        at = START + second
+        yield line(BUSY, {"UUID": "GPU-other", "cluster": "b"}, 100, at)
+        since_restart = (second + 900) % (7 * DAY) + 283
+        yield line(tokens.INPUT, {"cluster": "a"}, 10_000 * since_restart, at)
+        yield line(tokens.OUTPUT, {"cluster": "a"}, 1_000 * since_restart, at)
+        for gpu in range(8):
+            if gpu == 0 and second in DEAD:
+                continue
+            for pod in {second // DAY, (second - 600) // DAY}:
+                labels = {"UUID": f"GPU-{gpu}", "cluster": "a", "pod": f"job-{pod}"}
+                if gpu == 1:
+                    for instance, profile in ((1, "3g.40gb"), (2, "3g.40gb")):
+                        yield line(
+                            ENGINE,
+                            labels | {"GPU_I_ID": instance, "GPU_I_PROFILE": profile},
+                            0.7,
+                            at,
+                        )
+                else:
+                    yield line(BUSY, labels, 60, at)
+                if gpu == 2:
+                    yield line(POWER, labels, 450, at)
+                else:
+                    yield line(ENERGY, labels, 450_000 * since_restart, at)
+                if gpu == 3:
+                    yield line(XID, labels, 79 if second in FAULTY else 0, at)
+
+
+@pytest.fixture(scope="module")
+def past(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("month")
+    backfill(folder, month())
+    with prometheus(folder) as url:
+        yield url
+
+
+def test_backtest__month_with_pods_outages_and_resets__has_the_known_figures(past, tmp_path):
+    file = cluster_file(tmp_path, 8)
+    picture = tmp_path / "month.png"
+
+    done = run(
+        f"backtest {file} --prometheus {past} --days 30 --until {UNTIL} --selector '{OWN}'"
+        f" --rent 2.10 --picture {picture} --json"
+    )
+
+    result, _ = json.JSONDecoder().raw_decode(done.output.lstrip())
+    assert result["contractedGpuSeconds"] == 8 * 720 * HOUR
+    assert result["availableGpuSeconds"] == UP_HOURS * HOUR
+    assert result["busyGpuSeconds"] == UP_HOURS * HOUR * 6 // 10
+    assert int(result["incomeUsd6"]) == UP_HOURS * 1_260_000
+    # The faulty GPU draws power too. The steps beside a gap are lost or modelled.
+    assert result["energyWh"] == pytest.approx((UP_HOURS + 6) * 450, abs=400)
+    assert result["sharedGaps"] == [{"start": START + BLIND.start, "end": START + BLIND.stop}]
+    assert "3 hours from 2026-11-11 00:00" in result["warnings"][0]
+    assert picture.read_bytes().startswith(b"\x89PNG")
+
+
+def test_backtest__at_token_prices__counts_across_restarts_and_gaps(past, tmp_path):
+    result = rackstream.backtest(
+        cluster_file(tmp_path, 8),
+        prometheus=past,
+        until=UNTIL,
+        selector=OWN,
+        input_price="0.20",
+        output_price=1,
+    )
+
+    assert result.income_usd6 == 30 * DAY * (2_000 + 1_000)
+
+
+def test_backtest__of_a_saved_answer__agrees_with_the_server(past, tmp_path):
+    query = {"query": f'{{__name__=~"DCGM.*",{OWN}}}', "step": 300}
+    query |= {"start": START + 20, "end": START + 2 * DAY}
+    trace = tmp_path / "month.json"
+    trace.write_bytes(httpx.get(f"{past}/api/v1/query_range", params=query, timeout=60).content)
+    file = cluster_file(tmp_path, 8)
+
+    saved = rackstream.backtest(file, trace=trace)
+    served = rackstream.backtest(file, prometheus=past, days=2, until="2026-11-03", selector=OWN)
+
+    assert saved.income_usd6 == served.income_usd6 == 8 * 48 * 1_200_000
+    assert "Energy is modelled" in str(saved)
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({}, "9 GPUs were up .* has 8"),
+        ({"selector": 'cluster="c"'}, "has no DCGM_FI_DEV_GPU_UTIL"),
+        ({"selector": "cluster=a"}, "labels in quotes"),
+        ({"selector": 'cluster=~"("'}, "says: .*regexp"),
+    ],
+)
+def test_backtest__wrong_choice_of_gpus__is_refused(past, tmp_path, options, words):
+    with pytest.raises(RackstreamError, match=words):
+        rackstream.backtest(
+            cluster_file(tmp_path, 8), prometheus=past, until=UNTIL, days=1, **options
+        )
+
+
+def test_backtest__longer_than_the_data__says_so(past, tmp_path):
+    result = rackstream.backtest(
+        cluster_file(tmp_path, 9), prometheus=past, days=3, until="2026-11-02", selector=OWN
+    )
+
+    assert "at most 8 were up" in result.warnings[0]
+    assert "The data begins only on 2026-10-31" in result.warnings[2]
+
+
+@pytest.fixture
+def present(tmp_path):
+    """A fleet that is scraped now and for the next ten minutes, except for one dead exporter."""
+    now = int(time.time())
+    own = {"cluster": "a", "modelName": "NVIDIA L40S"}
+    lines = [
+        line(BUSY, own | {"UUID": "GPU-dead"}, 99, now - 120),
+        line(BUSY, own | {"UUID": "GPU-a", "pod": "old"}, 99, now - 15),
+    ]
+    for at in range(now - 10, now + 600, 10):
+        lines.append(line(BUSY, own | {"UUID": "GPU-a", "pod": "new"}, 20, at))
+        lines.append(line(BUSY, {"UUID": "GPU-b", "cluster": "b"}, 30, at))
+    backfill(tmp_path, lines)
+    with prometheus(tmp_path) as url:
+        yield url
+
+
+async def test_read__dead_exporter_and_old_pod__do_not_count(present):
+    meter = PrometheusMeter(Prometheus(present))
+    readings = await meter.read()
+    await meter.close()
+
+    assert {gpu.uuid: gpu.busy_bps for gpu in readings.gpus} == {"GPU-a": 2_000, "GPU-b": 3_000}
+
+
+def test_init__with_a_selector_then_another__keeps_the_first_gpus(
+    present, tmp_path, monkeypatch, accounts
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    path = tmp_path / "rackstream.toml"
+    source = f"--prometheus {present} --selector '{OWN}'"
+    run(f"init --rpc-url {chain.provider.http_uri} --account TEST::0 {source}")
+    assert config.read(path).cluster.spec["gpuMaxPowerWatts"] == 350
+    assert run("apply").exit_code == 0
+    path.write_text(path.read_text().replace(r"\"a\"", r"\"b\""))
+
+    grown = run("apply --find-gpus")
+
+    assert "gpuCount: 1 → 2" in grown.output
+    assert {gpu.uuid for gpu in config.read(path).gpus} == {"GPU-a", "GPU-b"}

@@ -1,0 +1,109 @@
+"""Telemetry as tools save it. Unless it says otherwise, each file has GPUs at 80 % and 20 %."""
+
+import json
+
+import pytest
+
+from rackstream.errors import TableRefused
+from rackstream.recordings.gpu_trace import read_trace
+from rackstream.recordings.request_trace import read_llm_trace
+from rackstream.tables.layout import Layout
+
+TIMES = [1_794_650_000 + 60 * minute for minute in range(3)]
+A, B = (f"GPU-0a0a0a0a-1111-2222-3333-00000000000{number}" for number in range(2))
+
+
+def table(header, *rows):
+    return "".join([f"{header}\n", *(f"{at},{row}\n" for at in TIMES for row in rows)])
+
+
+def series(value, times=TIMES, metric="DCGM_FI_DEV_GPU_UTIL", **labels):
+    return {"metric": {"__name__": metric, **labels}, "values": [[at, str(value)] for at in times]}
+
+
+def legend(metric, uuid, pod):
+    return f'"DCGM_FI_DEV_{metric}{{UUID=""{uuid}"", pod=""{pod}""}}"'
+
+
+SMI = table("timestamp, uuid, utilization.gpu [%]", f" {A}, 80 %", f" {B}, 20 %")
+DMON_HEADER = (
+    "#Date       Time        gpu    pwr     sm    mem\n#YYYYMMDD   HH:MM:SS    Idx  W  %  %\n"
+)
+DMON = "".join(
+    f"{DMON_HEADER} 20261114 10:0{n}:00  0  300  80  -\n 20261114 10:0{n}:00  1  -  20  9\n"
+    for n in range(3)
+)
+RESULT = [
+    series(80, TIMES[:2], UUID=A, pod="old"),
+    series(80, TIMES[1:], UUID=A, pod="new"),
+    series(0.2, metric="DCGM_FI_PROF_GR_ENGINE_ACTIVE", Hostname="node", gpu="1"),
+    series(55, metric="DCGM_FI_DEV_GPU_TEMP", UUID=B),
+    series(50),
+]
+ANSWER = {"status": "success", "data": {"resultType": "matrix", "result": RESULT}}
+WANDB = {"0.gpu": 80, "0.memory": 5, "0.invented": 60, "1.gpu": 20, "1.powerPercent": 41}
+LOG = "".join(
+    json.dumps({"_timestamp": at} | {f"system.gpu.{key}": value for key, value in WANDB.items()})
+    + "\n"
+    for at in TIMES
+)
+GRAFANA = [
+    legend("GPU_UTIL", A, "memory-1"),
+    legend("GPU_UTIL", A, "b"),
+    legend("GPU_UTIL", B, "c"),
+    legend("SM_CLOCK", B, "c"),
+]
+
+FILES = {
+    "cut in a name": (SMI + f"{TIMES[-1] + 60}, GPU-0a", ""),
+    "cut in a number": (SMI + f"{TIMES[-1] + 60}, {A}, 8", ""),
+    "dmon": (DMON + " 20261114 10:0", ""),
+    "prometheus": (json.dumps(ANSWER), ""),
+    "prometheus, indented": (json.dumps(ANSWER, indent=2), ""),
+    "promtool": (json.dumps(RESULT), ""),
+    "wandb": (LOG, "gpu=system.gpu*"),
+    "wandb, cut": (LOG + '{"_timest', ""),
+    "grafana's series": (table(",".join(["Time", *GRAFANA]), "80,,20,1980"), ""),
+    "grafana's legends": (table(f"Time,{A},{A},{B} job-7", ",80,20"), ""),
+    "other metrics": (table("time,left,right,CPU %,left temp", "80,20,5,60"), "gpu=*"),
+    "one gpu a host": (table("time,host,utilization.gpu", "a,80", "b,20"), ""),
+}
+
+
+def read(text, layout=""):
+    return read_trace(text.splitlines(keepends=True), "file", Layout.parse(layout))
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_read_trace__as_a_tool_saves_it__has_the_two_gpus(name):
+    trace = read(*FILES[name])
+
+    assert sorted(list(gpu.busy_bps) for gpu in trace.series) == [[2_000] * 3, [8_000] * 3]
+
+
+def test_read_trace__log_of_one_gpu__needs_no_id():
+    (gpu,) = read(table("timestamp, name, utilization.gpu [%]", "NVIDIA L4, 50 %")).series
+
+    assert list(gpu.busy_bps) == [5_000] * 3
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        (table("timestamp, name, utilization.gpu", "L4, 50", "L4, 50"), "column gpu is missing"),
+        ("# gpu  pwr  sm\n    0  300  80\n", "dmon -o DT"),
+        (json.dumps(RESULT[3:]), "no series has a GPU's utilisation"),
+        (json.dumps([{"metric": {"UUID": A}, "value": [1, "5"]}]), "query_range"),
+    ],
+)
+def test_read_trace__without_what_a_trace_needs__names_it(text, words):
+    with pytest.raises(TableRefused, match=words):
+        read(text)
+
+
+@pytest.mark.parametrize(("key", "tokens"), [("input_tokens", 9_510), ("prompt_tokens", 10)])
+def test_read_llm_trace__cached_tokens__count_once(key, tokens):
+    usage = {key: 10, "cache_creation_input_tokens": 500, "cache_read_input_tokens": 9_000}
+    row = json.dumps({"timestamp": TIMES[0], "usage": usage | {"output_tokens": 1}})
+
+    assert read_llm_trace([row], "file").context_tokens == tokens
