@@ -178,3 +178,17 @@ async def test_run_once__restored_and_the_chain_is_behind_the_wait__signs_nothin
     watch.snapshot = replace(watch.snapshot, block=Block(11, NOW + 600, b"", b"", 1))
     await proposer.run_once()
     assert agreements.reports
+
+
+async def test_run_once__another_reporters_round_has_just_ended__waits_for_its_report():
+    snapshot = snapshot_of(SEVEN, SET)
+    watch = Watch(snapshot)
+    agreements = Agreed()
+    (own,) = [key for key in SEVEN if key.address == proposer_of(snapshot.reporters, EPOCH, 1)]
+    peers = [SigningPeer(key, watch, snapshot) for key in SEVEN if key is not own]
+    proposer = proposer_with(own, watch, agreements, peers)
+
+    for second, count in ((60, 0), (79, 0), (80, 1)):
+        proposer.clock = ManualClock((epoch_end(EPOCH) + second) * 1_000)
+        await proposer.run_once()
+        assert len(agreements.reports) == count

@@ -9,7 +9,8 @@ its own database:
    postponed, for at most a week.
 2. Check whose turn it is. The time after an epoch's end is divided into rounds of 60 s. In round r
    of epoch e, reporter (e + r) mod n proposes, in the order of the on-chain set. If a proposer
-   fails or is refused, the next one follows after a round.
+   fails or is refused, the next one follows after a round. On a public chain it first waits 20 s,
+   because the previous proposer's report may be on its way to a block.
 3. Wait until the epoch is closed: every agent with a GPU in service has declared it complete, or
    120 s have passed. If an agent has declared it complete but batches are missing, ask the peers.
 4. If this reporter chose a report to sign in this round and then restarted, propose that one again.
@@ -73,6 +74,9 @@ _log = structlog.get_logger(__name__)
 
 # The pause between two attempts with the same proposal in one round.
 _RETRY_SECONDS: Final = 1.0
+
+# How long a later round waits for the previous round's report to be mined.
+_HAND_OVER_SECONDS: Final = 20
 
 # The pause between two requests for a manifest that no peer had.
 _MANIFEST_RETRY_SECONDS: Final = 10.0
@@ -140,6 +144,8 @@ class Proposer:
             is_own = proposer_of(snapshot.reporters, epoch, round_) == self.account
             if not is_own or not self.report_signer.may_sign(epoch, round_at(seen_at, epoch)):
                 continue
+            if self._is_handing_over(snapshot, epoch, now):
+                continue
             clusters = await self._with_manifest(epoch, waiting[epoch], snapshot)
             if not clusters or not await self._is_closed(snapshot, epoch, round_, clusters):
                 continue
@@ -147,6 +153,13 @@ class Proposer:
                 continue
             return await self._propose(snapshot, epoch, round_, clusters)
         return True
+
+    def _is_handing_over(self, snapshot: ChainSnapshot, epoch: Epoch, now: int) -> bool:
+        """Whether another reporter's round has just ended. A second copy of its report would
+        revert, and waste gas."""
+        if len(snapshot.reporters) == 1 or not self.watch.client.has_regular_blocks:
+            return False
+        return 0 <= round_at(now - _HAND_OVER_SECONDS, epoch) < round_at(now, epoch)
 
     async def _with_manifest(
         self, epoch: Epoch, clusters: Iterable[ClusterId], snapshot: ChainSnapshot
