@@ -8,7 +8,7 @@ from typing import Final
 from rackstream.audit.checks.finding import Finding, Line, Outcome, Place, Section, Unit
 from rackstream.audit.system_audit import AuditResult
 from rackstream.domain.signing.codec import to_hex
-from rackstream.formatting import UNIT, exact_dollars, utc
+from rackstream.formatting import UNIT, counted, exact_dollars, utc
 
 _WORDS: Final = {
     Section.REPORTS: "reports, from the agents' signed samples",
@@ -50,6 +50,8 @@ def _lines(result: AuditResult, is_full: bool) -> Iterator[str]:
     if result.of(Outcome.DIFFERS):
         yield "Something does not agree: see above."
     elif result.of(Outcome.AGREES):
+        if unchecked := len(result.of(Outcome.UNCHECKED)):
+            yield f"The audit is incomplete: {counted(unchecked, 'item')} could not be checked."
         yield "Everything that could be checked agrees."
     else:
         yield "Nothing could be checked."

@@ -33,6 +33,12 @@ BATCH = PublishedBatch(
     ),
     LEAVES,
 )
+ACCOUNT_ANSWERS = {
+    "/readyz": {"gateway": GATEWAY},
+    "/v1/models": {"data": [], "gateway": GATEWAY},
+    "/supported": {"signers": {"eip155:*": [GATEWAY]}},
+    "/v1/batches": {"batches": [BATCH.summary.to_json()]},
+}
 
 
 def source_of(
@@ -44,8 +50,8 @@ def source_of(
     def answer(request: httpx.Request) -> httpx.Response:
         nonlocal left
         if request.url.path == account_path:
-            return httpx.Response(200, json={"gateway": GATEWAY})
-        if request.url.path == "/readyz":
+            return httpx.Response(200, json=ACCOUNT_ANSWERS[account_path])
+        if request.url.path in ACCOUNT_ANSWERS:
             return httpx.Response(404)
         left -= 1
         return httpx.Response(429) if left >= 0 else httpx.Response(200, json=BATCH.to_json())
@@ -66,6 +72,7 @@ async def test_batch__always_too_many_requests__is_missing(monkeypatch):
         await source_of(1_000, monkeypatch).batch(GATEWAY, BATCH.summary.root)
 
 
-async def test_batch__proxy_hides_readiness__finds_the_gateway_by_its_models(monkeypatch):
-    source = source_of(0, monkeypatch, "/v1/models")
+@pytest.mark.parametrize("path", ACCOUNT_ANSWERS)
+async def test_batch__only_one_route_names_the_account__finds_the_gateway(monkeypatch, path):
+    source = source_of(0, monkeypatch, path)
     assert await source.batch(GATEWAY, BATCH.summary.root) == BATCH

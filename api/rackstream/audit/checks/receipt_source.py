@@ -23,10 +23,11 @@ import httpx
 
 from rackstream.audit.checks.charges import KeyChannel, KnownReceipt
 from rackstream.config_files import read_json
+from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.published_batches import PublishedBatch
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.domain.signing.codec import parse_address, parse_digest, parse_json, to_hex
+from rackstream.domain.signing.codec import parse_digest, parse_json, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import InvalidInput, Malformed, NotFound, RackstreamError, reason_of
 from rackstream.redaction import host_of
@@ -107,17 +108,23 @@ class ReceiptSource:
         return response.raise_for_status()
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
-        """Ask the gateway at `url` for its account's address, and set `found[address]` to `url`.
-        `/readyz` returns that address even if the gateway is not ready, but a proxy may hide it."""
-        try:
-            answer = await self._client.get(f"{url}/readyz")
-            if answer.is_client_error:
-                answer = await self._client.get(f"{url}/v1/models")
-            found[parse_address(answer.json()["gateway"], "gateway")] = url
-        except httpx.HTTPError as error:
-            self._silent.append(f"{host_of(url)}: {reason_of(error)}")
-        except (ValueError, TypeError, KeyError, InvalidInput):
-            self._silent.append(f"{host_of(url)} is not a gateway")
+        """Ask the gateway at `url` for its account, and set `found[account]` to `url`."""
+        reason = "no answer names a gateway's account"
+        for path in ACCOUNT_PATHS:
+            try:
+                answer = await self._get(url + path)
+            except httpx.HTTPStatusError as error:
+                # `/readyz` names the account even if the gateway is not ready.
+                answer = error.response
+                if answer.status_code != HTTPStatus.NOT_FOUND:
+                    reason = reason_of(error)
+            except httpx.HTTPError as error:
+                reason = reason_of(error)
+                break
+            if account := account_in(answer.content):
+                found[account] = url
+                return
+        self._silent.append(f"{host_of(url)}: {reason}")
 
     def add_batch(self, batch: PublishedBatch) -> None:
         """Add a batch. If two batches share a gateway and a root, keep the one with leaves."""

@@ -13,9 +13,9 @@ from pydantic import BaseModel, Field, ValidationError
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import ClusterStatus
+from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.receipts import parse_receipt_id
-from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import GatewayUnavailable, InvalidInput, NotFound, reason_of
+from rackstream.errors import GatewayUnavailable, NotFound, reason_of
 from rackstream.kit.caches import Cache
 from rackstream.redaction import host_of
 from rackstream.tls import tls_context
@@ -47,11 +47,6 @@ class ListedModel(BaseModel):
 
 class _Models(BaseModel):
     data: list[ListedModel]
-    gateway: str | None = None
-
-
-class _Readiness(BaseModel):
-    gateway: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,16 +121,18 @@ class GatewayReader:
         return bytes(body)
 
     async def _read_catalogue(self) -> Catalogue:
+        answer = await self.get("/v1/models") or b""
         try:
-            models = _Models.model_validate_json(await self.get("/v1/models") or b"")
-            account = models.gateway
-            if account is None:
-                # Earlier releases name their account only here, which a public proxy hides.
-                readiness = await self.get("/readyz", httpx.codes.SERVICE_UNAVAILABLE)
-                account = _Readiness.model_validate_json(readiness or b"").gateway
-            return Catalogue(parse_address(account, "gateway"), models.data)
-        except (ValidationError, InvalidInput) as error:
+            models = _Models.model_validate_json(answer)
+        except ValidationError as error:
             raise self._unavailable("its answer is not that of a gateway") from error
+        return Catalogue(account_in(answer) or await self._find_account(), models.data)
+
+    async def _find_account(self) -> Address:
+        for path in ACCOUNT_PATHS:
+            if account := account_in(await self.get(path, httpx.codes.SERVICE_UNAVAILABLE) or b""):
+                return account
+        raise self._unavailable("no answer names a gateway's account")
 
     def _unavailable(self, reason: str) -> GatewayUnavailable:
         return GatewayUnavailable(host_of(self.url or ""), reason)

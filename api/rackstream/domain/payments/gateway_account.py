@@ -1,0 +1,29 @@
+"""Finds a gateway's account in its answers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.domain.signing.codec import parse_address, parse_json
+from rackstream.errors import InvalidInput
+from rackstream.types import Address
+
+ACCOUNT_PATHS: Final = ("/readyz", "/v1/models", "/supported", "/v1/batches?limit=1")
+"""The routes to try. A public proxy hides the first, and before package 0.6.0 the second names no
+account. The third needs a stablecoin with x402, and the last a first collection."""
+
+
+def account_in(answer: bytes) -> Address | None:
+    """Return the account in the answer of one of ACCOUNT_PATHS, if there is one."""
+    try:
+        match parse_json(answer, "answer"):
+            case (
+                {"gateway": account}
+                | {"signers": {"eip155:*": [account]}}
+                | {"batches": [{"gateway": account}]}
+            ):
+                return parse_address(account, "gateway")
+            case _:
+                return None
+    except InvalidInput:
+        return None
