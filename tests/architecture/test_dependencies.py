@@ -37,6 +37,7 @@ PARTS = {
         "api/rackstream/features/*/commands.py",
         "api/rackstream/client/**/*.py",
         "api/rackstream/library/*.py",
+        "api/rackstream/notify/*.py",
     ),
     "archive": ("api/rackstream/archive/parquet.py", "api/rackstream/archive/s3.py"),
     "dask": ("api/rackstream/audit/dask_executor.py",),

@@ -27,7 +27,7 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
-    "votes", "auctions", "leases", "notices", "trades", "outlooks", "share_loans",
+    "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "share_loans",
     "portfolios", "power", "shortcuts",
 )  # fmt: skip
 """A feature imports only those before it."""
@@ -84,7 +84,9 @@ MAY_IMPORT = {
     "keeper": {"features", "kit", "service", "store", "chain", *DOMAIN},
     "admissions": {"features", "service", "store", "chain", *DOMAIN},
     "web": {"features", "kit", "index", "service", "audit", "statement", "chain", "keys", *DOMAIN},
+    "notify": {"features", "kit", "chain"},
     "hosting": {
+        "notify",
         "features", "kit", "agent", "settings", "service", "chain", "store", "recordings", "keys",
         *DOMAIN,
     },
@@ -155,6 +157,7 @@ PACKAGES = {
     "jinja2": ("web", "kit/web"),
     "matplotlib": ("backtesting/chart", "dev/demo", "dev/scenario"),
     "mcp": ("mcp",),
+    "apprise": ("notify/destinations",),
     "pyarrow": ("archive/parquet",),
     "botocore": ("archive/s3",),
     "distributed": ("audit/dask_executor",),

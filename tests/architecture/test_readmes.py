@@ -181,7 +181,7 @@ _SETTINGS = {name: getattr(settings, f"{name.capitalize()}Settings") for name in
 
 
 def _variables() -> set[str]:
-    found = {"RACKSTREAM_DEPLOYMENTS_DIR"}
+    found = {"RACKSTREAM_DEPLOYMENTS_DIR", "RACKSTREAM_NOTIFY"}
     for kind in _SETTINGS.values():
         for name, field in kind.model_fields.items():
             alias = field.validation_alias

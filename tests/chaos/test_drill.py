@@ -102,7 +102,10 @@ class Drill:
     def recovers(self, fault):
         self.customer.is_served()
         self.machine.until(lambda: self.machine.is_ready(*SENDERS), "readiness")
-        self.machine.until(lambda: not self.machine.problems(), f"recovery from {fault}", 600, 1)
+        # Only the next hour's report can clear an hour of downtime.
+        self.machine.until(
+            lambda: self.machine.problems().keys() <= {"uptime"}, f"recovery from {fault}", 600, 1
+        )
         self.say(f"recovered from {fault}")
 
     def collections(self):

@@ -6,6 +6,7 @@ found each other. RACKSTREAM_LAUNCH=whole runs all of it, on a wheel installed w
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -17,8 +18,10 @@ from datetime import UTC, datetime
 import httpx
 import pytest
 
+from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.hashing import keccak256
 from tests.e2e.installations import installed, wheel  # noqa: F401
+from tests.support.inboxes import Webhook
 from tests.support.operating.machine import HERE, Machine
 from tests.support.operating.parties import Launch
 from tests.support.ports import standing_ports
@@ -88,7 +91,8 @@ class Rehearsal(Launch):
             assert f"admin is {self.founder.account}" in said
         (named,) = re.findall(r"`rackstream reporter set schedule ([^`]+)`", said)
         assert set(named.split()) == {reporter.account for reporter in self.reporters}
-        self.words["REPORTERS"] = named
+        asked = self.founder.hears("Choose the reporters", self.reporters[-1].account)
+        (self.words["REPORTERS"],) = re.findall(r"reporter set schedule (.*)", asked)
         self.founder.follow(self.next())
         self.find_each_other()
         first = self.reporters[0].public_url
@@ -150,17 +154,29 @@ class Rehearsal(Launch):
         for party in (issuer, founder):
             (party.folder / "cluster.toml").write_text(text)
             (party.folder / "prospectus.pdf").write_text("A rehearsal")
-        for party in (founder, issuer, founder):
-            party.follow(self.next())
+        founder.follow(self.next())
+        issuer.hears("Cluster 1: Finalize the offering")
+        issuer.follow(self.next())
+        founder.hears("Cluster 1: Open the offering")
+        assert "Open the offering" in founder.run("rackstream status", (0, 1))
+        founder.follow(self.next())
         block = self.next()
         for investor in (self.alice, self.bob):
             investor.follow(block)
         self.world.pass_time(2 * DAY)
         self.world.until(lambda: self.dollars(self.supplier) == 10_000, "advance", 400, 2)
         self.words["DATE"] = self.date(20)
-        said = issuer.follow(self.next())
-        self.words["CONSENT"] = re.findall(r"call (0x\w+): waits", said)[0]
-        self.trustee.follow(self.next())
+        issuer.follow(self.next())
+        asked = self.trustee.hears("Cluster 1: Your consent is asked")
+        (self.words["CONSENT"],) = re.findall(r"consent approve 1 (0x\w+)", asked)
+        approve, execute = self.next()
+        self.trustee.follow([approve])
+        self.trustee.hears("Cluster 1: Execute a change")
+        self.trustee.follow([execute])
+        self.supplier.run(
+            f"rackstream profile add main --rpc-url {self.world.provider.url} --platform {self.url}"
+        )
+        self.supplier.hears("Cluster 1: Delivery is due")
         self.say("the shares are sold, and the supplier has its advance")
 
     def operate(self):
@@ -170,12 +186,15 @@ class Rehearsal(Launch):
         assert "cluster go-live 1 --certificate" in said
         self.words["https://gateway.example"] = operator.public_url
         shutil.copy(operator.folder / "gpus.json", trustee.folder)
+        trustee.hears("Cluster 1: Register the GPUs")
         trustee.follow(self.next())
         self.move()
         operator.until(lambda: "have the list of GPUs" in operator.printed(), "hand-out", 300, 1)
         world.pass_time(2 * HOUR + 600 - world.now() % HOUR)
+        trustee.hears("Cluster 1: Go live")
         trustee.follow(self.next())
         world.pass_time(HOUR + 60 - world.now() % HOUR)
+        self.first_hour = world.now() // HOUR
         for _ in range(3):
             self.pass_hour()
         world.until(lambda: self.dollars(self.supplier) == 20_000, "acceptance", 300, 2)
@@ -184,6 +203,9 @@ class Rehearsal(Launch):
         self.say("the GPUs have passed, and the supplier is paid")
 
     def earn(self):
+        machines = self.founder, self.operator, *self.reporters
+        for party in machines:
+            party.new_problems()
         said = self.customer.follow(self.next())
         assert self.operator.public_url in said
         (key,) = re.findall(r"rk_[\w-]+", said)
@@ -201,10 +223,21 @@ class Rehearsal(Launch):
             self.pass_hour()
         block = self.next()
         said = self.alice.follow(block) + self.bob.follow(block[:1])
-        assert "Everything" in said
+        self.false_alarms = [problem for party in machines for problem in party.new_problems()]
+        self.count_audited(answers[200])
+        assert self.get(f"{self.url}/ask").status_code == 200
         for investor in (self.alice, self.bob):
             assert self.view("TestUsd", "balanceOf(address)", int(investor.account, 16)) > 0, said
         self.say("the strangers have income, and the audit agrees")
+
+    def count_audited(self, answers):
+        """An audit also succeeds if it can check nothing, so count what agrees."""
+        audit = self.alice.read(f"audit --gateway {self.operator.public_url}")
+        agreeing = [each["subject"] for each in audit["findings"] if each["outcome"] == "agrees"]
+        reports = [each["outcome"] for each in audit["findings"] if each["section"] == "reports"]
+        assert set(reports) == {"agrees"}
+        assert sum(subject.startswith("report of") for subject in agreeing) == 5
+        assert sum(map(int, re.findall(r"root of (\d+) receipts", str(agreeing)))) == answers
 
     def keep_up(self):
         """Status, backup and a new key, for each kind of machine."""
@@ -213,6 +246,7 @@ class Rehearsal(Launch):
             party.run(f"rackstream key replace {key}")
             party.run("rackstream backup")
             party.until(lambda party=party: not party.problems(), "a good status", 300, 2)
+        self.founder.until(lambda: self.founder.inbox.visits, "a heartbeat", 300)
         backup, password = (
             next(self.reporters[0].folder.glob("backups/*")),
             self.reporters[0].folder / "keys/backup.password",
@@ -223,13 +257,84 @@ class Rehearsal(Launch):
         assert "another party" in said
         self.say("each machine is well, and has a backup")
 
+    def lose_proxy(self):
+        self.reporters[0].caddy.stop()
+        assert "does not answer" in self.reporters[0].problems()["public"]
+        assert "✗ public" in self.reporters[0].run("rackstream oracle check", (1,))
+
+    def measure_by_exporter(self):
+        """Synthetic GPUs cannot fail. Returns the list of GPUs that a simulated exporter shows."""
+        operator = self.operator
+        manifest = json.loads((operator.folder / "gpus.json").read_text())
+        uuids = [gpu["uuid"] for gpu in manifest["gpus"]]
+
+        def metrics():
+            return "".join(
+                f'DCGM_FI_DEV_{name}{{UUID="{uuid}"}} {value}\n'
+                for name, value in (("GPU_UTIL", 50), ("POWER_USAGE", 300))
+                for uuid in uuids
+            )
+
+        exporter = self.world.enter_context(Webhook(metrics))
+        operator.stop()
+        operator.edit('source = "self-made"', f'source = "dcgm"\ndcgmUrl = "{exporter.http_url}"')
+        operator.start()
+        operator.until(lambda: not operator.problems(), "a good status", 300, 2)
+        return uuids
+
+    def break_down(self):
+        """GPUs, a model server and a TLS proxy stop, and are mended."""
+        working = self.measure_by_exporter()
+        operator = self.operator
+        reporter = self.reporters[0]
+
+        def all_hear(prefix):
+            for party, subject in ((reporter, "public"), (operator, "models"), (operator, "gpus")):
+                party.hears(f"{prefix}Problem: {subject}")
+                self.say(f"{prefix}{subject}: heard after {time.monotonic() - changed_at:.0f} s")
+            assert time.monotonic() - changed_at < 300
+
+        operator.new_problems()
+        reporter.new_problems()
+        changed_at = time.monotonic()
+        dead = [working.pop() for _ in range(16)]
+        self.world.model_server.stop()
+        self.lose_proxy()
+        all_hear("")
+        assert operator.problems().keys() >= {"gpus", "models"}
+        changed_at = time.monotonic()
+        working += dead
+        self.world.model_server.start()
+        reporter.start_caddy()
+        all_hear("Resolved: ")
+        working.clear()
+        self.pass_hour()
+        self.alice.hears("Cluster 1: GPUs are down")
+        assert "uptime" in operator.problems()
+        self.say("a holder has heard of the dead GPUs")
+
+    def dispute(self):
+        epoch = self.world.now() // HOUR - 1
+        self.customer.run(f"rackstream dispute open 1 --epoch {epoch} --statement Wrong")
+        asked = self.founder.hears("Cluster 1: Rule on a dispute")
+        self.founder.run(re.findall(r"rackstream dispute rule .*", asked)[0] + " --stand")
+        month = f"{datetime.fromtimestamp(self.first_hour * HOUR, UTC):%Y-%m}"
+        bill = self.bob.read(f"reporter statement --month {month} --rate 0.50")
+        assert bill["finalHours"] > 0
+        assert [fee["hours"] for fee in bill["fees"]] == [bill["finalHours"]] * len(self.reporters)
+        self.say("the arbiter has ruled, and the reporters can bill")
+
     def print_costs(self):
         world, gas = self.world, Counter()
+        post_report = contract_abi("MetricsOracle").functions["postReport"].selector
         for number in (*range(1, self.aged.start), *range(self.aged.stop, world.head())):
             for sent in world.rpc("eth_getBlockByNumber", hex(number), False)["transactions"]:
                 receipt = world.rpc("eth_getTransactionReceipt", sent)
                 gas[receipt["from"]] += int(receipt["gasUsed"], 16)
                 gas["reverted"] += receipt["status"] == "0x0"
+                if receipt["status"] == "0x0":
+                    data = world.rpc("eth_getTransactionByHash", sent)["input"]
+                    gas["reverted reports"] += data.startswith(f"0x{post_report.hex()}")
         for party in self.parties:
             keys = [party.address(file.stem) for file in party.folder.glob("keys/*.json")]
             services = sum(gas[key] for key in keys if key != party.account.lower())
@@ -238,6 +343,7 @@ class Rehearsal(Launch):
                 f"{party.name:12}{party.commands:2} commands{own:13,} gas; services{services:11,}"
             )
         print(f"{gas['reverted']} transactions reverted")
+        assert gas["reverted reports"] == 0
 
 
 @pytest.mark.timeout(0 if IS_WHOLE else 900)
@@ -260,4 +366,9 @@ def test_launch__by_the_guide__brings_the_parties_together(tmp_path, request):
             assert rehearsal.operator.commands == 5
         rehearsal.keep_up()
         if IS_WHOLE:
+            rehearsal.break_down()
+            rehearsal.dispute()
             rehearsal.print_costs()
+            assert rehearsal.false_alarms == []
+        else:
+            rehearsal.lose_proxy()

@@ -20,6 +20,7 @@ from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, SHELL_VARIABLES, Gr
 if TYPE_CHECKING:
     from rackstream.chain.plan import Party
     from rackstream.chain.platform import Platform
+    from rackstream.types import Address
 
 
 class _Entry(NamedTuple):
@@ -63,6 +64,7 @@ COMMANDS: Final = {
         name: _Entry(f"hosting.commands:{name}", "server")
         for name in ("init", "apply", "serve", "status", "backup", "restore", "key")
     },
+    "watch": _Entry("notify.commands:watch"),
     "gpu": _Entry("cli.gpu:gpu"),
     "account": _Entry("cli.account:account"),
     "profile": _Entry("cli.profile:profile"),
@@ -87,7 +89,7 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
     "Invest": {
         "cluster": "list clusters; see their hardware, uptime and income",
         "offering, trade": "buy new shares; buy and sell existing ones",
-        "income, portfolio": "claim income; see and spread what you hold",
+        "income, portfolio, watch": "claim income; see what you hold; get messages",
         "loan, share-loan": "lend to a cluster; borrow or lend against shares",
         "vote, auction, pledge": "vote as an owner; bid for a cluster; pledge shares",
         "statement, audit": "your income in a year; recompute every dollar",
@@ -228,11 +230,11 @@ def rackstream(ctx: click.Context) -> None:
 
 
 async def _read_notices(
-    platform: Platform, cluster_ids: Sequence[int], party: Party | None
+    platform: Platform, cluster_ids: Sequence[int], party: Party | None, buyer: Address
 ) -> list[str]:
     from rackstream.features.notices.reader import read_terms
 
-    return await read_terms(platform, cluster_ids, party)
+    return await read_terms(platform, cluster_ids, party, buyer)
 
 
 def _refuse(message: str) -> int:

@@ -37,7 +37,8 @@ from rackstream.config_files import read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import price, utc
-from rackstream.hosting import environment, programs, status
+from rackstream.hosting import environment, programs
+from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.identity import require_same_machine
@@ -126,7 +127,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             os.fsync(file.fileno())
         (work / "new.tar").chmod(0o600)
         (work / "new.tar").replace(target)
-    write_private(config.data / status.BACKUP_FILE, f"{content['at']} {target.resolve()}")
+    write_private(config.data / BACKUP_FILE, f"{content['at']} {target.resolve()}")
     say(f"Wrote {target}. Copy it to another machine.")
 
 

@@ -26,6 +26,7 @@ from rackstream.features.payments.fleet_file import parse_slots, server_url
 from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
+from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat
 from rackstream.redaction import host_of
 from rackstream.settings import (
     AdmissionsSettings,
@@ -63,7 +64,7 @@ _PUBLIC: Final = ("reporter", "gateway", "web")
 
 _TOP_KEYS: Final = {
     "rpcUrl", "chainId", "platform", "reporters", "account", "cluster", "sell", "gas", "stablecoin",
-    "roles",
+    "roles", "notify",
 }  # fmt: skip
 _SALE_KEYS: Final = {
     "url",
@@ -97,6 +98,16 @@ class Sale:
     slots: int | None
 
 
+@dataclass(frozen=True, kw_only=True)
+class Notify:
+    """The section `[notify]`."""
+
+    destinations: list[Destination]
+    heartbeat: str | None = field(repr=False)
+    accounts: list[Address]
+    interval_seconds: int
+
+
 @dataclass(frozen=True)
 class Config:
     """A parsed `rackstream.toml`.
@@ -123,6 +134,7 @@ class Config:
     public_urls: Mapping[str, str]
     stablecoin: Address | None
     roles: Mapping[str, Address]
+    notify: Notify | None = None
 
     @property
     def cluster(self) -> ClusterFile:
@@ -203,6 +215,7 @@ def read(path: Path) -> Config:
     if "gateway" in services and not document.get("sell"):
         problems.add(InvalidInput("[gateway] has nothing to sell: add a [[sell]], or remove it"))
     weekly_cap_wei = check(_weekly_cap, document) if "gas" in document else None
+    notify = check(_notify, document.get("notify"))
     problems.raise_any(str(path))
     assert rpc_url and chain_id and account  # noqa: PT018
     return Config(
@@ -221,6 +234,7 @@ def read(path: Path) -> Config:
         public_urls,
         stablecoin,
         roles,
+        notify=notify,
     )
 
 
@@ -311,6 +325,27 @@ def _cached_price(value: object, price: Price) -> int:
             limit=price.input,
         )
     return cached
+
+
+def _notify(table: object) -> Notify:
+    """Parse `[notify]`. Its errors quote no value, because the URLs are secrets."""
+    if not isinstance(table, dict):
+        raise InvalidInput("notify must be a section: write [notify]")
+    check_keys(table, {"urls", "heartbeat", "accounts", "intervalS"}, "[notify]", refuse)
+    urls = table.get("urls", [])
+    if not (isinstance(urls, list) and all(isinstance(url, str) for url in urls)):
+        raise InvalidInput('urls in [notify] must be a list: write urls = ["URL"]')
+    if not (urls or "heartbeat" in table):
+        raise InvalidInput("[notify] needs urls or a heartbeat")
+    interval = _whole_number(table.get("intervalS", 120), "intervalS in [notify]")
+    if not 1 <= interval <= 3_600:
+        raise Malformed("intervalS in [notify]", interval, "1 to 3600")
+    return Notify(
+        destinations=destinations_of(urls),
+        heartbeat=parse_heartbeat(table["heartbeat"]) if "heartbeat" in table else None,
+        accounts=[parse_address(text, "accounts") for text in _texts(table, "accounts", False)],
+        interval_seconds=interval,
+    )
 
 
 def _weekly_cap(document: Mapping[str, Any]) -> int:

@@ -2,7 +2,8 @@
 
 Each service runs as its own `rackstream NAME` process, and gets the file's settings as environment
 variables. The services share one PostgreSQL server. `serve` restarts dead services, refills their
-gas, and rotates their logs and keys when due. It prints a message when a service's status changes.
+gas, and rotates their logs and keys when due. It prints a line when a service's status changes,
+and sends the messages of `[notify]`.
 """
 
 from __future__ import annotations
@@ -28,10 +29,14 @@ from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable,
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
 from rackstream.hosting import environment, gas, keystores, parties, programs, status, successors
+from rackstream.hosting.alarms import Alarms
+from rackstream.hosting.checks.chain import check_chain
+from rackstream.hosting.checks.machine import check_machine
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.processes import (
+    ProcessFailure,
     Program,
     Supervisor,
     is_answering,
@@ -52,6 +57,15 @@ _MAX_LOG_BYTES: Final = 10 * 10**6
 def serve(config: Config, say: Say) -> None:
     """Run and supervise the services until interrupted. Raises ProcessFailure if a service does not
     start or keeps dying."""
+    try:
+        _supervise(config, say)
+    except ProcessFailure as failure:
+        if config.notify:
+            asyncio.run(Alarms(config, say).report_exit(failure.message))
+        raise
+
+
+def _supervise(config: Config, say: Say) -> None:
     # The agent has its own supervisor: a pause of the other services must not count as downtime.
     with stopped_by_signals(), Supervisor(say) as measuring:
         agents: dict[object, Program] = {}
@@ -179,9 +193,12 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
     platform, has_changed = status.platform_of(config), asyncio.Event()
     remedies: dict[str, set[str]] = {}
     submitted: set[bytes] = set()
+    alarms = Alarms(config, say) if config.notify else None
 
-    def tell(findings: list[Finding]) -> None:
+    def tell(source: str, findings: list[Finding]) -> None:
         """Group the findings by subject, and print a group only if its problems have changed."""
+        if alarms:
+            alarms.report(source, findings)
         for subject in dict.fromkeys(finding.subject for finding in findings):
             own = [finding for finding in findings if finding.subject == subject]
             now = {finding.remedy for finding in own if finding.remedy}
@@ -196,7 +213,11 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
             # A file that is being replaced must not end the services.
             with suppress(OSError):
                 _rotate_logs(config)
-                tell(await status.check_machine(config, is_thorough=False))
+            try:
+                found = [*await check_machine(config, is_thorough=False), good("files", "are read")]
+            except (RackstreamError, OSError) as error:
+                found = [bad("files", f"cannot be read: {error}", "`rackstream status` shows why")]
+            tell("machine", found)
 
     async def watch_chain() -> list[str]:
         while True:
@@ -205,13 +226,16 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
                 await gas.refill_by_itself(config, platform.client, say)
             except (RackstreamError, OSError) as error:
                 refill = bad("refill", f"failed: {error}", "`rackstream status` shows why")
-            with suppress(RackstreamError, OSError):
+            upkeep = good("upkeep", "works")
+            try:
                 if due := await successors.find_due(config, platform):
                     return due
-            if config.own_cluster is None and config.listed is not None:
-                with suppress(RackstreamError, OSError):
+                if config.own_cluster is None and config.listed is not None:
                     await _submit_manifest(config, platform, submitted, say)
-            tell([*await status.check_chain(config, platform), refill])
+            except (RackstreamError, OSError) as error:
+                text = f"cannot switch to new keys, or submit the list of GPUs: {error}"
+                upkeep = bad("upkeep", text, "`rackstream status` shows why")
+            tell("chain", [*await check_chain(config, platform), refill, upkeep])
             has_changed.clear()
             has_successor = any(config.keys.glob(f"*{keystores.NEXT}.json"))
             is_waiting = has_successor or any(
@@ -221,6 +245,8 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
                 await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
 
     watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
+    if alarms:
+        watching += [alarms.watch(platform), alarms.deliver()]
     tasks = [asyncio.ensure_future(loop) for loop in watching]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

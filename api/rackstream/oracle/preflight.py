@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -33,7 +32,16 @@ from rackstream.oracle.peers.client import Peer
 from rackstream.redaction import host_of
 from rackstream.service.preflight import chain
 from rackstream.service.preflight import host as host_checks
-from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, run_steps
+from rackstream.service.preflight.findings import (
+    Finding,
+    Verdict,
+    bad,
+    good,
+    noted,
+    run_steps,
+    unchecked,
+)
+from rackstream.service.preflight.public_url import failure_at
 from rackstream.service.transactions.signers import SigningAccount
 from rackstream.settings import OracleSettings
 from rackstream.store.database import Database
@@ -91,13 +99,16 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
                     yield finding
             reporters = await _reporters(setup, client) if is_chain_there else ()
             if reporters and setup.settings.platform_url:
-                setup = await _with_published_peers(setup, client)
+                setup, finding = await _with_published_peers(setup, client)
+                yield finding
             async for finding in _keys(setup, reporters):
                 yield finding
             is_running, finding = await host_checks.port(
                 http, setup.settings, setup.account, _SERVICE
             )
             yield finding
+            if url := setup.settings.public_url:
+                yield await _public_url(http, url, setup.account, is_running=is_running)
             async for finding in host_checks.database(
                 setup.settings,
                 client if is_chain_there else None,
@@ -264,13 +275,29 @@ def _sending(
     )
 
 
-async def _with_published_peers(setup: Setup, client: ChainClient) -> Setup:
+async def _public_url(
+    http: httpx.AsyncClient, url: str, account: Address, *, is_running: bool
+) -> Finding:
+    if not is_running:
+        return unchecked("public", f"{url} is not checked, because the reporter is not running")
+    if failure := await failure_at(http, url, _SERVICE, account):
+        return bad("public", f"{failure}: start the TLS proxy, or correct {_PREFIX}PUBLIC_URL")
+    return good("public", f"this reporter answers at {url}")
+
+
+async def _with_published_peers(setup: Setup, client: ChainClient) -> tuple[Setup, Finding]:
     settings, oracle = setup.settings, setup.deployment.address_of("MetricsOracle")
     directory = Directory(client, oracle, settings.platform_url)
-    with suppress(RackstreamError):
+    try:
         await directory.refresh()
+        failure = directory.failure
+    except RackstreamError as error:
+        failure = error.message
+    finding = good("platform", "its list of URLs was read")
+    if failure:
+        finding = unchecked("platform", f"{failure}; the peers' stored URLs may be outdated")
     peers = directory.reporters | settings.peers
-    return replace(setup, settings=settings.model_copy(update={"peers": peers}))
+    return replace(setup, settings=settings.model_copy(update={"peers": peers})), finding
 
 
 async def _peers(
@@ -330,7 +357,9 @@ async def _manifests(
     if not missing:
         return good("gpus", "the GPU manifests of all clusters are known")
     if not are_answering:
-        return noted("gpus", "no reporter answers, so it is not known who has the GPU manifests")
+        return unchecked(
+            "gpus", "no reporter answers, so it is not known who has the GPU manifests"
+        )
     return noted(
         "gpus",
         f"no reporter has the GPU manifest of cluster {', '.join(missing)}. These GPUs cannot be"
@@ -384,7 +413,7 @@ async def _rules_of(peer: Peer, own: RuleSchedule, epoch: Epoch) -> Finding:
     try:
         schedule = await peer.rule_schedule()
     except (Unavailable, InvalidInput) as error:
-        return noted("rules", f"{peer.address} did not report its versions: {error.message}")
+        return unchecked("rules", f"{peer.address} did not report its versions: {error.message}")
     known = ", ".join(map(str, schedule.first_epochs))
     difference = own.difference(schedule, epoch)
     if difference is None:

@@ -247,7 +247,7 @@ def test_stablecoin__without_optional_functions__is_noted_and_x402_is_unavailabl
     registry = shop.deployment.address_of("ClusterRegistry")
     share = shop.read("ClusterRegistry", registry, "cluster", CLUSTER)[4]
     plan = replace(plan, deployment=replace(plan.deployment, stablecoin=share))
-    assert "does not report" in told(plan, NOTED, "stablecoin")
+    assert "does not report" in told(plan, Verdict.UNCHECKED, "stablecoin")
     assert "does not support EIP-3009" in told(plan, NOTED, "x402")
 
 

@@ -8,6 +8,7 @@ import shutil
 from collections import deque
 
 from rackstream.kit.processes import Program, is_listening
+from tests.support.inboxes import Webhook
 from tests.support.operating.machine import HERE, Machine
 from tests.support.ports import standing_ports
 from tests.support.required import require
@@ -71,7 +72,28 @@ class Party(Machine):
         homes = ("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME")
         self.environment = world.environment | _QUICK | dict.fromkeys(homes, str(self.root))
         self.environment["SSL_CERT_FILE"] = str(launch.authorities)
+        self.inbox = world.enter_context(Webhook())
+        self.messages_read = 0
         world.callback(self.stop)
+
+    def hears(self, title: str, words: str = "") -> str:
+        """Wait five minutes at most for a new message, from `serve` or else from a cron job."""
+
+        def find():
+            if self.serve is None:
+                self.run(f"rackstream watch {self.account} --once --notify {self.inbox.url}")
+            for message in self.inbox.messages[self.messages_read :]:
+                if message["title"].startswith(title) and words in message["message"]:
+                    return message["message"]
+            return None
+
+        return self.until(find, f"message {title!r}", 300, 1)
+
+    def new_problems(self) -> list[str]:
+        """Mark all messages as read, and return the problems among the new ones."""
+        new = self.inbox.messages[self.messages_read :]
+        self.messages_read += len(new)
+        return [message["message"] for message in new if message["type"] == "failure"]
 
     def follow(self, block: list[str], before_apply=lambda: None) -> str:
         """Run a block of the guide, and do what its text says in between."""
@@ -97,6 +119,9 @@ class Party(Machine):
                 ((coins, self.account),) = re.findall(r"Send ([\d.]+) coins .* to (0x\w+)", output)
                 self.rpc("hardhat_setBalance", self.account, hex(int(float(coins) * 10**18)))
                 self.edit(r"port = \d+", lambda _: f"port = {standing_ports(1)[0]}")
+                notify = f'urls = ["{self.inbox.url}"]\nheartbeat = "{self.inbox.http_url}"'
+                interval = 10 if self.name == "founder" else 60
+                self.edit(r"\Z", f"\n[notify]\n{notify}\nintervalS = {interval}\n")
                 before_apply()
             elif " account create " in command:
                 (self.account,) = set(re.findall(r"0x[0-9a-fA-F]{40}", output))

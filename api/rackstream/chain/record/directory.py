@@ -84,6 +84,8 @@ class Directory:
         self._path = path_of(client.chain_id, oracle)
         self._known: dict[object, Announcement] = {}
         self._published: list[Announcement] = []
+        self.failure: str | None = None
+        """Why the last download of the platform file failed, if it did."""
         self.members: Sequence[Address] = ()
         self.reporters = {entry.signer: entry.url for entry in self.stored("reporter")}
         self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
@@ -99,8 +101,11 @@ class Directory:
 
         If the server does not answer, the stored ones are used. Raises the chain's errors.
         """
-        with suppress(PeerUnavailable):
+        try:
             await self._download()
+            self.failure = None
+        except PeerUnavailable as error:
+            self.failure = error.message
         new = [
             entry for entry in self._published if entry.service == service and self._is_new(entry)
         ]

@@ -101,7 +101,8 @@ class Feed:
 
     def _content(self, notice: Notice) -> str:
         deadline = f"\nDeadline: {utc(notice.deadline)}" if notice.deadline else ""
-        return f"{notice.text}{deadline}\n{notice.action.label}: {self.origin}{notice.action.path}"
+        step = notice.action.command if notice.is_duty else self.origin + notice.action.path
+        return f"{notice.text}{deadline}\n{notice.action.label}: {step}"
 
 
 def _triggers(notice: Notice) -> Iterator[str]:

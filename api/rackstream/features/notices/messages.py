@@ -21,10 +21,11 @@ from rackstream.features.income.check import describe_check
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice, Severity
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.features.reporters.bonds import Bonds
 from rackstream.features.votes.messages import describe_objection, short_id
 from rackstream.features.votes.reader import Votes
 from rackstream.formatting import UNIT, dollars, percent, price, utc
@@ -52,6 +53,22 @@ def _see(cluster_id: int, label: str, page: str, command: str) -> Action:
 def without_superseded(notices: Sequence[Notice]) -> list[Notice]:
     kinds = {notice.kind for notice in notices}
     return [notice for notice in notices if _SUPERSEDED.get(notice.kind) not in kinds]
+
+
+def not_checked(cluster_id: ClusterId, what: str, severity: Severity = WARNING) -> Notice:
+    text = f"This cluster’s {what} could not be read, so a warning may be missing."
+    action = _see(cluster_id, "Try again", "", "cluster view")
+    return Notice(Kind.NOT_CHECKED, severity, cluster_id, text, action, key=what.split()[0])
+
+
+def warn_bonds(cluster_id: ClusterId, bonds: Bonds) -> Iterator[Notice]:
+    if count := len(bonds.unbonded):
+        text = (
+            f"The bond of {count} of the {len(bonds.members)} reporters is lost. Until the oracle"
+            " admin replaces them, they count for the quorum, and false figures cost them nothing."
+        )
+        action = Action("See the reporters", f"/cluster/{cluster_id}", "rackstream reporter list")
+        yield Notice(Kind.UNBONDED, WARNING, cluster_id, text, action, key=count)
 
 
 def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
@@ -84,15 +101,17 @@ def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Not
         yield Notice(Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key)
 
 
+def is_down(hour: ClusterFigures) -> bool:
+    """Whether less than half of an hour's GPU time was available."""
+    return 2 * hour.available_gpu_seconds < hour.contracted_gpu_seconds
+
+
 def warn_outage(
     cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]
 ) -> Iterator[Notice]:
-    """Yield a notice if less than half of the GPU time was available in the newest final hours."""
-
-    def is_down(epoch: Epoch) -> bool:
-        return 2 * measured[epoch].available_gpu_seconds < measured[epoch].contracted_gpu_seconds
-
-    if down := list(takewhile(is_down, sorted(measured, reverse=True))):
+    """Yield a notice if the GPUs were down in the newest reported hours."""
+    newest_first = sorted(measured, reverse=True)
+    if down := list(takewhile(lambda epoch: is_down(measured[epoch]), newest_first)):
         available = sum(measured[epoch].available_gpu_seconds for epoch in down)
         contracted = sum(measured[epoch].contracted_gpu_seconds for epoch in down)
         since = epoch_start(down[-1])

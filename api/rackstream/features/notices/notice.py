@@ -58,6 +58,27 @@ class Kind(StrEnum):
     ADMISSION = "Admission ends"
     WITHDRAWAL = "Time to withdraw"
     MONEY_WAITING = "Money waiting"
+    NOT_CHECKED = "Not checked"
+    ADDED_WALLET = "Wallet added"
+    LEASE_AT_RISK = "Your lease can be taken"
+    NO_TRANSFER_AGENT = "Transfer agent dismissed"
+    UNBONDED = "Reporter without a bond"
+    SINGLE_ADMIN = "One key controls the platform"
+    # The duties of offices
+    RULING_DUE = "Rule on a dispute"
+    REPORTERS_DUE = "Choose the reporters"
+    TRUSTEE_DUE = "Appoint a trustee"
+    TERMS_DUE = "Finalize the offering"
+    OPENING_DUE = "Open the offering"
+    CONSENT_DUE = "Your consent is asked"
+    EXECUTION_DUE = "Execute a change"
+    DELIVERY_DUE = "Delivery is due"
+    GPUS_DUE = "Register the GPUs"
+    GO_LIVE_DUE = "Go live"
+    ACCEPTANCE_DUE = "Acceptance test runs"
+    PAYMENT_DUE = "Payment is due to you"
+    ORDER_DUE = "Legal order waits"
+    FREEZE_DUE = "Freeze waits"
 
 
 class Action(NamedTuple):
@@ -94,6 +115,10 @@ class Notice:
     @property
     def code(self) -> str:
         return self.kind.name.lower().replace("_", "-")
+
+    @property
+    def is_duty(self) -> bool:
+        return self.kind.name.endswith("_DUE")
 
     @property
     def id(self) -> str:

@@ -9,20 +9,23 @@ from rackstream.chain import roles
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.features.clusters.messages import both_offices
-from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
+from rackstream.features.notices.notice import ALERT, WARNING, Action, Kind, Notice
 from rackstream.features.offerings.promises import has_safeguards
-from rackstream.features.platform.reader import RoleReader
-from rackstream.features.shares.contract import Order
+from rackstream.features.platform.reader import SINGLE_ADMIN_RISK, RoleReader
+from rackstream.features.shares.contract import Order, OrderKind
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.formatting import shares, utc
-from rackstream.types import ClusterId
+from rackstream.types import Address, ClusterId
 
 _GLOSSARY: Final = "/glossary#legal-order"
 
 
 class OfficerReader:
-    def __init__(self, platform: Platform, role_reader: RoleReader) -> None:
-        self._orders = OpenOrderReader(platform) if has_safeguards(platform) else None
+    def __init__(
+        self, platform: Platform, role_reader: RoleReader, orders: OpenOrderReader
+    ) -> None:
+        self._orders = orders
+        self._has_safeguards = has_safeguards(platform)
         self._roles = role_reader
 
     async def notices(self, block: Block, cluster_id: ClusterId, has_vote: bool) -> list[Notice]:
@@ -38,9 +41,43 @@ class OfficerReader:
             )
             for account in sorted(trustees & agents)
         ]
-        if has_vote and self._orders:
+        if await self._roles.has_single_key_admin(block):
+            notices.append(
+                Notice(Kind.SINGLE_ADMIN, WARNING, cluster_id, SINGLE_ADMIN_RISK, action)
+            )
+        if has_vote and not agents:
+            notices.append(_warn_no_agent(cluster_id))
+        if has_vote and self._has_safeguards:
             notices += _warn_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
         return notices
+
+    async def against_buyer(self, block: Block, cluster_id: int, buyer: Address) -> list[Notice]:
+        """Warn of legal orders that can take what `buyer` is about to pay for."""
+        return [
+            _warn_buyer(order)
+            for order in await self._orders.of(block, buyer)
+            if order.cluster_id == cluster_id or order.kind is OrderKind.RECOVERY
+        ]
+
+
+def _warn_buyer(order: Order) -> Notice:
+    text = (
+        f"Legal order {order.order_id} is open against your wallet. From"
+        f" {utc(order.executable_at)} on, you can lose what you buy here, without further notice."
+    )
+    kind = Kind.RECOVERY if order.kind is OrderKind.RECOVERY else Kind.FORCED_TRANSFER
+    action = Action("See it", _GLOSSARY, f"rackstream legal-order view {order.order_id}")
+    return Notice(kind, ALERT, ClusterId(order.cluster_id), text, action, key=order.order_id)
+
+
+def _warn_no_agent(cluster_id: ClusterId) -> Notice:
+    text = (
+        "The transfer agent was dismissed, and has no successor: nobody can freeze a stolen wallet"
+        " or recover a lost one."
+    )
+    command = f"rackstream vote propose {cluster_id} --transfer-agent ADDRESS"
+    action = Action("Propose a transfer agent", f"/cluster/{cluster_id}/votes", command)
+    return Notice(Kind.NO_TRANSFER_AGENT, WARNING, cluster_id, text, action)
 
 
 def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:

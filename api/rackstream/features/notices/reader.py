@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Awaitable, Iterable, Iterator
+from typing import Final, TypeVar
 
 from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedEvents
@@ -16,6 +16,8 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.errors import ChainError
 from rackstream.features.auctions.reader import AuctionReader, Sale
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.registry import is_issuer_fixed
@@ -25,7 +27,7 @@ from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages, protections
 from rackstream.features.notices.income_checks import IncomeChecker
-from rackstream.features.notices.notice import Kind, Notice, by_urgency
+from rackstream.features.notices.notice import INFO, Kind, Notice, by_urgency
 from rackstream.features.notices.officers import OfficerReader
 from rackstream.features.notices.protections import Protection, Standing
 from rackstream.features.offerings.contract import OfferingState, first_block
@@ -35,6 +37,8 @@ from rackstream.features.offerings.reader.offerings import (
     unless_broken,
 )
 from rackstream.features.platform.reader import RoleReader
+from rackstream.features.reporters.bonds import BondReader
+from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.votes.reader import VoteReader
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import BLOCKS_KEPT, cached
@@ -44,6 +48,23 @@ NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
 """How long a notice stays after a payment from the reserve, or after an offering's refund."""
 
 _PARALLEL: Final = 16
+
+_Read = TypeVar("_Read")
+
+
+class _Parts:
+    """Reads parts of a cluster's contracts. A part that cannot be read leaves a notice."""
+
+    def __init__(self, cluster_id: ClusterId) -> None:
+        self._cluster_id = cluster_id
+        self.unchecked: list[Notice] = []
+
+    async def read(self, what: str, reading: Awaitable[_Read]) -> _Read | None:
+        try:
+            return await reading
+        except ChainError:
+            self.unchecked.append(messages.not_checked(self._cluster_id, what))
+            return None
 
 
 class NoticeReader:
@@ -63,7 +84,9 @@ class NoticeReader:
         self.votes = VoteReader(platform)
         self.auctions = AuctionReader(platform)
         self.roles = RoleReader(platform)
-        self._officers = OfficerReader(platform, self.roles)
+        self.bonds = BondReader(platform)
+        self.orders = OpenOrderReader(platform)
+        self._officers = OfficerReader(platform, self.roles, self.orders)
         self._draws: dict[int, FollowedEvents] = {}
         self._schedules: FollowedEvents | None = None
         if platform.deployment.find("Authority"):
@@ -77,11 +100,16 @@ class NoticeReader:
         found = await map_concurrently(lambda id_: self.read(reading, id_), ids, _PARALLEL)
         return dict(zip(ids, found, strict=True))
 
-    async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
+    async def terms(
+        self, cluster_ids: Iterable[int], party: Party | None = None, buyer: Address | None = None
+    ) -> list[str]:
         """Return the lines to show before somebody invests in these clusters: each cluster's
         notices and, if `party` is given, the protections that this kind of investor has."""
         reading, terms = await newest_block(self._platform), list[str]()
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
+            if buyer is not None:
+                orders = await self._officers.against_buyer(reading.block, cluster_id, buyer)
+                terms += [order.term for order in orders]
             found = await self.protections(reading, cluster_id, party) if party else []
             if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
                 # Omit the income protection if a notice already says the same, with figures.
@@ -132,9 +160,10 @@ class NoticeReader:
     async def read(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
         """List the cluster's notices, the most urgent first."""
         block, cluster_id = reading.block, reading.known(cluster_id)
+        parts = _Parts(cluster_id)
         cluster, offering, change, operation = await asyncio.gather(
             reading.cluster(cluster_id),
-            self.offerings.at(block, cluster_id),
+            parts.read("offering", self.offerings.read(block, cluster_id)),
             self._scheduled_spec(block, cluster_id),
             self._operation(reading, cluster_id),
         )
@@ -144,8 +173,9 @@ class NoticeReader:
         notices += operation
         notices += await self._officers.notices(block, cluster_id, has_vote=offering is not None)
         if offering is not None:
-            financing = self._financing(reading, cluster, offering)
-            notices += await unless_broken(financing, cluster_id) or ()
+            financing = self._financing(reading, cluster, offering, parts)
+            notices += await parts.read("financing", financing) or ()
+        notices += parts.unchecked
         return by_urgency(messages.without_superseded(notices))
 
     async def sale(self, block: Block, cluster_id: ClusterId) -> Sale | None:
@@ -155,26 +185,56 @@ class NoticeReader:
         return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
 
     async def _operation(self, reading: BlockReader, cluster_id: ClusterId) -> list[Notice]:
-        status = (await reading.cluster(cluster_id)).registered.status
-        is_running = status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
-        payers = await self.payers.find(reading, cluster_id) if is_running else None
-        if payers is None:
+        cluster = await reading.cluster(cluster_id)
+        if cluster.registered.status not in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED):
             return []
+        reports = cluster.reports
+        pending = range(
+            max(reports.meters.epoch + 1, cluster.registered.first_epoch), reports.next_epoch
+        )
+        payers, posted, bonds = await asyncio.gather(
+            self.payers.find(reading, cluster_id),
+            self._posted(reading.block, cluster_id, pending),
+            self.bonds.at(reading.block),
+        )
+        notices = list(messages.warn_bonds(cluster_id, bonds))
+        if payers is None:
+            return [*notices, messages.not_checked(cluster_id, "uptime and income", INFO)]
         return [
+            *notices,
             *messages.warn_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id)),
-            *messages.warn_outage(cluster_id, payers.measured),
+            *messages.warn_outage(cluster_id, {**payers.measured, **posted}),
             *messages.warn_offices(cluster_id, payers.offices),
         ]
 
+    @cached()
+    async def _posted(
+        self, block: Block, cluster_id: ClusterId, pending: range
+    ) -> dict[Epoch, ClusterFigures]:
+        """Read the hours that are not final yet, back to the newest one without an outage."""
+        found = {}
+        for epoch in map(Epoch, reversed(pending)):
+            word, _, _ = await self._platform.oracle.read(
+                "postedFigures", cluster_id, epoch, block=block.number
+            )
+            found[epoch] = ClusterFigures.unpack(word)
+            if not messages.is_down(found[epoch]):
+                break
+        return found
+
     async def _financing(
-        self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading
+        self,
+        reading: BlockReader,
+        cluster: ClusterReading,
+        offering: OfferingReading,
+        parts: _Parts,
     ) -> list[Notice]:
         block, vehicle = reading.block, offering.totals.vehicle
         loans, calls, votes, sale, issuer, replaced_at = await asyncio.gather(
-            self.loans.loans(reading, cluster.id),
-            self.loans.pending_calls(reading, cluster.id),
-            self.votes.votes(cluster.id, block),
-            self.auctions.sale(cluster.id, block),
+            parts.read("loans", self.loans.read_loans(block, cluster.id)),
+            parts.read("changes", self.loans.read_calls(block, cluster.id)),
+            parts.read("votes", self.votes.votes(cluster.id, block)),
+            parts.read("auction", self.auctions.sale(cluster.id, block)),
             self._issuer(block, cluster.id),
             self._replacements(block),
         )
@@ -186,7 +246,9 @@ class NoticeReader:
             *messages.warn_offering(offering),
             *messages.warn_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id)),
             *(messages.warn_loans(loans, block.time) if loans else ()),
-            *messages.warn_calls(cluster.id, calls, loans.debts_usd6 if loans else {}, block.time),
+            *messages.warn_calls(
+                cluster.id, calls or (), loans.debts_usd6 if loans else {}, block.time
+            ),
             *(messages.warn_votes(votes, block.time) if votes else ()),
         ]
 
@@ -232,7 +294,10 @@ class NoticeReader:
 
 
 async def read_terms(
-    platform: Platform, cluster_ids: Iterable[int], party: Party | None = None
+    platform: Platform,
+    cluster_ids: Iterable[int],
+    party: Party | None = None,
+    buyer: Address | None = None,
 ) -> list[str]:
     """Read the notices and protections that a command shows before the user confirms."""
-    return await NoticeReader(platform).terms(cluster_ids, party)
+    return await NoticeReader(platform).terms(cluster_ids, party, buyer)

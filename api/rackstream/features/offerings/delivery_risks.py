@@ -12,8 +12,12 @@ from rackstream.features.offerings.reader.offerings import (
     OfferingReading,
     unless_broken,
 )
-from rackstream.formatting import price, utc
+from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.types import BPS, ClusterId, Epoch
+
+_TWO_TESTS_SECONDS: Final = 21 * SECONDS_A_DAY
+"""The time for a dispute, a second test of a week, and another dispute. Going live adds only 14
+days to the deadline."""
 
 STANDING_OFFER: Final = (
     "Caution: Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
@@ -47,8 +51,8 @@ async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = 
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:
-    """Whether a dispute could push the acceptance test past its deadline (before release 0.4.0)."""
-    return not offering.has_vote and offering.awaits_gpus and offering.test_ends_with > 0
+    """Whether a dispute could push the acceptance test past its deadline."""
+    return offering.awaits_gpus and offering.test_ends_with > 0
 
 
 def margin_warning(offering: OfferingReading, now: int) -> str | None:
@@ -56,6 +60,7 @@ def margin_warning(offering: OfferingReading, now: int) -> str | None:
     for a dispute."""
     ends_at = max(epoch_end(Epoch(offering.test_ends_with)), now)
     deliver_by = offering.terms.deliver_by
-    if not is_exposed_to_disputes(offering) or deliver_by - ends_at >= OLD_MARGIN_SECONDS:
+    margin = _TWO_TESTS_SECONDS if offering.has_vote else OLD_MARGIN_SECONDS
+    if not is_exposed_to_disputes(offering) or deliver_by - ends_at >= margin:
         return None
     return dispute_risk(offering.cluster_id, deliver_by)

@@ -77,7 +77,8 @@ PROMISES: Final = (
     Promise(
         "holders",
         "No sale in a pause",
-        "No sale closes while the cluster’s income is paused, or in the day after.",
+        "No sale closes while the cluster’s income is paused, or in the day after. A pause of the"
+        " stablecoin or the chain does not count.",
         "A sale can close while a pause keeps out the income that would stop it.",
     ),
     Promise(
@@ -140,8 +141,8 @@ SAFEGUARDS: Final = (
         "holders",
         "Holders can stop their officers",
         "A forced transfer of shares waits 30 days, and the holders’ yes cancels it. Holders can"
-        " replace the transfer agent. The trustee alone draws at most a quarter of the reserve’s"
-        " target a year.",
+        " replace the transfer agent, but sponsor and trustee can dismiss it. The trustee alone"
+        " draws at most a quarter of the reserve’s target a year.",
         "Trustee and transfer agent can take your shares in 7 days, and no vote stops them. The"
         " trustee alone can empty the reserve whenever it has refilled.",
     ),
@@ -157,7 +158,7 @@ SAFEGUARDS: Final = (
         "lenders",
         "Other clusters cannot disable you",
         "A recovery needs a transaction of your new wallet, so another cluster’s offices cannot"
-        " block you.",
+        " block you, unless a KYC provider helps them.",
         "Another cluster’s offices can block your wallet. You then cannot claim or enforce until"
         " this cluster’s offices recover it.",
     ),
@@ -167,7 +168,8 @@ SAFEGUARDS: Final = (
 
 _FALSE_RECOVERY: Final = (
     "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"
-    " KYC provider take all that it holds in 14 days."
+    " KYC provider take all that it holds in 14 days; the admin alone can block your money for"
+    " good."
 )
 NOT_PROMISED: Final = {
     "holders": "An operator can withhold income, and the forced sale that follows can leave you $0."
@@ -176,11 +178,11 @@ NOT_PROMISED: Final = {
     " can keep what was paid on order.",
     "lenders": "An operator can withhold income, and a sale need not repay you. The platform can"
     " admit false contracts, and reporters can pass GPUs that do not work."
-    f" {_FALSE_RECOVERY} The admin can block your wallet until this cluster’s offices recover it."
-    " Each failed auction takes 30 days.",
+    f" {_FALSE_RECOVERY} Each failed auction takes 30 days.",
     "supplier": "Nobody has to lend the part of the price that loans were to finance. Trustee,"
-    " operator and reporters can make good GPUs fail their test. Until the cluster is live, a vote"
-    f" can replace you. {_FALSE_RECOVERY}",
+    " operator and reporters can make good GPUs fail their test, and so can anybody’s challenges"
+    f" if the arbiter is slow. Until the cluster is live, a vote can replace you."
+    f" {_FALSE_RECOVERY}",
 }
 """Each party's main risks that no promise covers, the largest first. SECURITY.md lists all."""
 

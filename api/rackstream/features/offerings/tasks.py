@@ -250,8 +250,7 @@ class LostWalletTasks(TaskFinder):
 
 
 class DeliveryWatch(TaskFinder):
-    """Warns if a dispute could delay the acceptance test so long that the supplier is not paid.
-    This can happen only before release 0.4.0."""
+    """Warns if a dispute could delay the acceptance test so long that the supplier is not paid."""
 
     LOOP = "watch"
 

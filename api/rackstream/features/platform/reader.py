@@ -6,12 +6,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.chain.contract_accounts import delegate_of
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.platform import Platform
+from rackstream.chain.roles import ADMIN_ROLE
 from rackstream.chain.views import Block
 from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address
+
+SINGLE_ADMIN_RISK: Final = (
+    "The platform’s admin is a single key. Whoever has it can block any wallet’s money for good,"
+    " after 14 days’ notice."
+)
 
 _ENTRANCES: Final = {
     "Waterfall": "income of clusters",
@@ -66,6 +73,7 @@ class RoleReader:
     """Tracks each role's holders from events, because the contract cannot list them."""
 
     def __init__(self, platform: Platform) -> None:
+        self._platform = platform
         self._members: FollowedBook[RoleMembers] | None = None
         if record := platform.deployment.find("Authority"):
             names = ["RoleGranted", "RoleRevoked"]
@@ -75,6 +83,18 @@ class RoleReader:
     @cached(BLOCKS_KEPT)
     async def members(self, block: Block) -> RoleMembers:
         return await self._members.at(block.number) if self._members else RoleMembers()
+
+    async def has_single_key_admin(self, block: Block) -> bool:
+        """Whether the platform has real money, and an admin that is a key and not a contract."""
+        if self._platform.deployment.is_test_money:
+            return False
+        admins = (await self.members(block)).of(ADMIN_ROLE)
+        return any([await self._is_key(admin) for admin in admins])
+
+    @cached()
+    async def _is_key(self, account: Address) -> bool:
+        client = self._platform.client
+        return not await client.code_at(account) or bool(await delegate_of(client, account))
 
 
 async def _members_after(before: RoleMembers, events: Sequence[DecodedEvent]) -> RoleMembers:

@@ -10,6 +10,7 @@ from typing import Final
 
 from rackstream.chain.views import Attestation
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
+from rackstream.features.duties.reader import DutyReader
 from rackstream.features.notices.messages import bid_notices
 from rackstream.features.notices.notice import (
     ALERT,
@@ -23,12 +24,12 @@ from rackstream.features.notices.notice import (
 from rackstream.features.notices.officers import recovery_notice
 from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.added_wallets import AddedWallets
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.positions import held_units
 from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.share_loans.reader.positions import LoanPhase
 from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
-from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.trades.messages import share_count
 from rackstream.features.trades.reader import PostedShareOffer
 from rackstream.features.trades.reader import short_id as short_offer_id
@@ -48,7 +49,7 @@ _LEGAL: Final = Action("See your rights", "/glossary#legal-order", "rackstream l
 _FOR_HOLDERS: Final = frozenset({Kind.DELEGATION, Kind.VOTE, Kind.OBJECTION})
 _FOR_LESSEES: Final = frozenset(
     {Kind.DEFAULT, Kind.AUCTION, Kind.SOLD, Kind.RETIRED, Kind.SUSPENDED, Kind.STALE, Kind.DISPUTED}
-    | {Kind.OUTAGE, Kind.NO_OPERATOR}
+    | {Kind.OUTAGE, Kind.NO_OPERATOR, Kind.NOT_CHECKED, Kind.UNBONDED, Kind.SINGLE_ADMIN}
 )
 
 
@@ -58,20 +59,27 @@ class WalletNotices:
     def __init__(self, accounts: AccountReader) -> None:
         self._accounts = accounts
         self._platform = accounts.platform
-        self._orders = OpenOrderReader(accounts.platform)
+        self._orders = accounts.notices.orders
+        self._duties = DutyReader(accounts.platform, accounts.notices)
+        self._added = AddedWallets(accounts.platform)
 
     async def read(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         """Read all notices for an account, the most urgent first."""
         block, owner = account.block, account.owner
-        by_stake, freezes, orders, attestation = await asyncio.gather(
+        by_stake, freezes, orders, attestation, duties = await asyncio.gather(
             self._by_stake(reading, account),
             self._freezes(account),
             self._orders.of(block, owner),
             self._platform.identity.attestation_of(owner, block=block.number),
+            self._duties.read(reading, owner),
         )
+        added = await self._added.notices(account, attestation) if attestation else []
         recoveries = map(recovery_notice, await self._orders.recoveries_to(block, owner))
         own = (
             *map(_warn_order, orders),
+            *_warn_leases(account, orders),
+            *duties,
+            *added,
             *recoveries,
             *_warn_admission(attestation, block.time),
             *freezes,
@@ -206,8 +214,32 @@ def _warn_order(order: Order) -> Notice:
         f"Legal order {order.order_id} can move {what} to {order.to} from"
         f" {utc(order.executable_at)} on{unless}; trustee or transfer agent can still cancel it."
     )
+    if order.kind is OrderKind.RECOVERY:
+        text += (
+            " It also blocks this wallet in every cluster, possibly for good. If you did not ask"
+            " for it, sell or move what is not frozen before then."
+        )
     cluster_id, deadline = ClusterId(order.cluster_id), order.executable_at
     return Notice(kind, ALERT, cluster_id, text, _LEGAL, deadline=deadline, key=order.order_id)
+
+
+def _warn_leases(account: AccountReading, orders: Sequence[Order]) -> Iterator[Notice]:
+    """Tell a lessee how to save its leases from a recovery of its wallet."""
+    times = [order.executable_at for order in orders if order.kind is OrderKind.RECOVERY]
+    if not times:
+        return
+    at = min(times)
+    for lease in account.leases:
+        if lease.is_settled or lease.holder != account.owner:
+            continue
+        text = (
+            f"From {utc(at)} on, a recovery of your wallet can cost you lease {lease.lease_id} and"
+            " its prepaid rent. If you did not ask for it, move the lease to a new wallet now."
+        )
+        command = f"rackstream lease transfer {lease.lease_id} --to WALLET"
+        action = Action("Move the lease", f"/portfolio/{account.owner}/market", command)
+        kind = Kind.LEASE_AT_RISK
+        yield Notice(kind, ALERT, lease.cluster_id, text, action, deadline=at, key=lease.lease_id)
 
 
 def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:

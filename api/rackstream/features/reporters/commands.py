@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -114,6 +115,20 @@ async def verify(
         raise click.ClickException("the reporter's answer differs from the chain, see ✗ above")
 
 
+@reporter.reads("statement")
+@click.option(
+    "--month", type=click.DateTime(["%Y-%m"]), metavar="YYYY-MM", required=True, help="In UTC."
+)
+@click.option("--rate", type=SixDecimals(), required=True, help="Dollars per reporter and hour.")
+@click.option("--block", type=click.IntRange(0), help="Recompute the statement of this block.")
+async def fee_statement(run: Run, month: datetime, rate: int, block: int | None) -> None:
+    """Show each reporter's final hours and fee for a month. It pays nothing."""
+    from rackstream.features.reporters import fees, messages
+
+    statement = await fees.read_fees(run.platform, month, rate, block)
+    run.show(statement, *messages.describe_fees(statement))
+
+
 bonds = reporter.noun("bond", "Add to an operator's bond, or get it back.")
 
 
@@ -185,6 +200,16 @@ async def cancel_set(run: Run) -> None:
 
     await run.send(await reporters.cancel_set(run.platform, run.address))
     await list_reporters.call(run)
+
+
+@dispute.reads("list")
+async def list_disputes(run: Run) -> None:
+    """List the open disputes of all clusters, oldest first."""
+    from rackstream.features.reporters import messages, reader
+
+    newest = await run.platform.client.block()
+    found = await reader.OpenDisputeReader(run.platform).at(newest.number)
+    run.show(found, *([*map(messages.describe_open, found)] or ["No dispute is open."]))
 
 
 @dispute.reads("view")

@@ -6,8 +6,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
+from rackstream.features.reporters.fees import FeeStatement
 from rackstream.features.reporters.figures import describe_figures
-from rackstream.features.reporters.reader import Case, Dispute, DisputeState, Operator, ReporterSet
+from rackstream.features.reporters.reader import (
+    Case,
+    Dispute,
+    DisputeState,
+    OpenDispute,
+    Operator,
+    ReporterSet,
+)
 from rackstream.formatting import counted, price, utc
 from rackstream.types import DISPUTE_WINDOW_SECONDS, Address
 
@@ -105,6 +113,30 @@ def describe_case(case: Case) -> Iterator[str]:
         yield f"  the arbiter can rule until {utc(dispute.deadline_at)}"
     for penalty in case.penalties:
         yield f"  penalty: {penalty.signer} paid {price(penalty.amount_usd6)}"
+
+
+def describe_open(dispute: OpenDispute) -> str:
+    state = DisputeState.REFUTED if dispute.is_refuted else DisputeState.OPEN
+    return (
+        f"cluster {dispute.cluster_id}, epoch {dispute.epoch}: {_STATES[state]}"
+        f" {dispute.challenger}; the arbiter's deadline is {utc(dispute.deadline_at)}"
+    )
+
+
+def describe_fees(statement: FeeStatement) -> Iterator[str]:
+    yield (
+        f"{statement.month} (UTC) at block {statement.block}:"
+        f" {counted(statement.final_hours, 'final hour')}, at {price(statement.rate_usd6)} each"
+    )
+    for fee in statement.fees:
+        yield f"  {fee.operator}  {fee.hours:3} h  {price(fee.amount_usd6):>12}"
+    yield f"Total: {price(statement.total_usd6)}"
+    if statement.blamed_hours:
+        yield f"Not paid, because a dispute blamed the reporters: {statement.blamed_hours} h."
+    if statement.pending_hours:
+        yield f"Not final yet: {statement.pending_hours} h."
+    if not statement.is_month_over:
+        yield "The month is not over."
 
 
 def without_ruling(dispute: Dispute) -> str:

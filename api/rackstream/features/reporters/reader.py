@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract, DecodedEvent
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import Address, Digest
+from rackstream.types import Address, ClusterId, Digest, Epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +94,41 @@ class Case:
     statement: Statement | None = None
     settlement: Settlement | None = None
     penalties: tuple[Penalty, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenDispute:
+    cluster_id: ClusterId
+    epoch: Epoch
+    challenger: Address
+    is_refuted: bool
+    deadline_at: int
+
+
+class OpenDisputeReader:
+    """Finds the disputes that are not settled from events, because no view lists them."""
+
+    def __init__(self, platform: Platform) -> None:
+        self._events: FollowedEvents | None = None
+        if record := platform.deployment.find("Disputes"):
+            names = ["Challenged", "Refuted", "DisputeSettled"]
+            self._events = FollowedEvents(platform.contract("Disputes"), names, record.block)
+
+    async def at(self, block: int) -> list[OpenDispute]:
+        """List the open disputes, oldest first."""
+        events = await self._events.until(block) if self._events else []
+        newest = {(event.fields["clusterId"], event.fields["epoch"]): event for event in events}
+        return [
+            OpenDispute(
+                cluster_id=cluster_id,
+                epoch=epoch,
+                challenger=event.fields["challenger"],
+                is_refuted=event.name == "Refuted",
+                deadline_at=event.fields["deadlineAt"],
+            )
+            for (cluster_id, epoch), event in newest.items()
+            if event.name != "DisputeSettled"
+        ]
 
 
 async def read_operator(platform: Platform, address: Address) -> Operator:

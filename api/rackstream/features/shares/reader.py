@@ -189,6 +189,9 @@ class OpenOrderReader:
         wanted = cluster_id, OrderKind.FORCED_TRANSFER
         return await self._open(block, lambda order: (order.clusterId, order.kind) == wanted)
 
+    async def in_cluster(self, block: Block, cluster_id: int) -> list[Order]:
+        return await self._open(block, lambda order: order.clusterId == cluster_id)
+
     async def _open(self, block: Block, is_wanted: Callable[[Any], bool]) -> list[Order]:
         orders = [
             await read_order(self._platform, fields["orderId"], block.number)

@@ -36,7 +36,7 @@ from rackstream.gateway.inference.cluster_monitor import (
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.metering import MESSAGE_TOKENS, TEMPLATE_TOKENS
-from rackstream.service.preflight.findings import Finding, bad, good, noted
+from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
 from rackstream.types import ClusterId
 
 SOON_SECONDS: Final = 7 * 86_400
@@ -200,8 +200,11 @@ async def _server(
         served = ", ".join(sorted({model.upstream_model for model in found}))
         findings.append(good(subject, f"{host} serves {served}"))
     for model in found:
-        with suppress(UpstreamUnavailable):
+        try:
             findings += await _advice(ask, model)
+        except UpstreamUnavailable as error:
+            text = f"slots and template of {model.upstream_model} are not checked"
+            findings.append(unchecked(subject, f"{text}: {error.message}"))
     return findings, [model.quote.model for model in found]
 
 

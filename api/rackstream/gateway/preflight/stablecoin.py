@@ -11,7 +11,7 @@ from rackstream.chain.contracts import InferencePayments, Stablecoin, Waterfall,
 from rackstream.chain.deployments import Deployment
 from rackstream.errors import ContractReverted, RackstreamError, UndecodableAnswer
 from rackstream.formatting import exact_dollars
-from rackstream.service.preflight.findings import Finding, bad, good, noted
+from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
 from rackstream.types import Address, ClusterId
 
 # Errors from a contract that lacks the function.
@@ -77,7 +77,7 @@ class Dollars:
                 if await self._coin.is_blacklisted(address):
                     return bad("stablecoin", f"its issuer has blacklisted {name}, {address}")
         except _UNSUPPORTED:
-            return noted(
+            return unchecked(
                 "stablecoin", "it does not report whether it is paused or whom it has blacklisted"
             )
         return good(

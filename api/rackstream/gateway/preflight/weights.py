@@ -13,7 +13,7 @@ from rackstream.errors import UpstreamUnavailable
 from rackstream.features.payments.model_servers import asker
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import read_weights
-from rackstream.service.preflight.findings import Finding, good, noted
+from rackstream.service.preflight.findings import Finding, good, noted, unchecked
 
 _SUBJECT: Final = "weights"
 
@@ -33,7 +33,7 @@ async def _compared(
     with suppress(UpstreamUnavailable):
         if reported := await read_weights(ask, served.upstream_model):
             return _finding(where, reported.words, reported.digest, reported.stated_in(statement))
-    return noted(
+    return unchecked(
         _SUBJECT,
         f"{where}: not reported. The server does not say which weights it has loaded, so the"
         " owner's statement cannot be compared",

@@ -27,7 +27,7 @@ from rackstream.errors import ConfigurationError, DeploymentMissing, WrongChain
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.needs import Check
 from rackstream.option_names import option
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 _HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
 
@@ -43,7 +43,7 @@ _ADMIT: Final = (
     " --class retail"
 )
 
-_ReadTerms = Callable[[Platform, Sequence[int], Party | None], Awaitable[list[str]]]
+_ReadTerms = Callable[[Platform, Sequence[int], Party | None, Address], Awaitable[list[str]]]
 
 
 @dataclass(frozen=True)

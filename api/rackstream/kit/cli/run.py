@@ -175,7 +175,9 @@ class Run(Observer):
         if plan.done_before is not None and not self._is_again:
             raise Conflict(f"{plan.done_before} Add {switch('again')} to do it once more.")
         if plan.invests_in and (read_notices := self.connection.read_notices):
-            notices = await read_notices(self.platform, plan.invests_in, plan.party)
+            notices = await read_notices(
+                self.platform, plan.invests_in, plan.party, self._sender or self.address
+            )
             plan = replace(plan, terms=[*plan.terms, *notices])
         self._terms += [term for term in plan.terms if term not in self._terms]
         self._show_plan(plan)

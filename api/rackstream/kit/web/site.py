@@ -18,6 +18,7 @@ from rackstream.chain.views import Block
 from rackstream.clock import Clock
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import FILTERS
+from rackstream.types import Address
 
 _Reader = TypeVar("_Reader")
 
@@ -38,7 +39,9 @@ class Notices(Protocol):
     async def protections(self, reading: Any, cluster_id: int, party: Party) -> Sequence[object]:
         """Read a party's protections, which the macros in `notice_macros.html` display."""
 
-    async def terms(self, cluster_ids: Iterable[int], party: Party | None) -> list[str]:
+    async def terms(
+        self, cluster_ids: Iterable[int], party: Party | None, buyer: Address
+    ) -> list[str]:
         """Return the clusters' notices and investor protections, as lines to show before
         signing."""
 

@@ -10,22 +10,25 @@ from rackstream.errors import ConfigurationError, RackstreamError
 
 
 class Verdict(Enum):
-    """A check's result. GOOD is fine, BAD stops the service from working, and NOTED is a remark."""
+    """A check's result. GOOD is fine, BAD stops the service from working, and NOTED is a remark.
+    UNCHECKED means that the check could not be made. Only BAD changes an exit status."""
 
     GOOD = "✓"
     BAD = "✗"
     NOTED = "–"
+    UNCHECKED = "?"
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
     """The result of one preflight check. `subject` names its topic in a word or two. `remedy` says
-    how to fix a problem, unless `text` already does."""
+    how to fix a problem, unless `text` already does. `extent` counts the affected things."""
 
     verdict: Verdict
     subject: str
     text: str
     remedy: str | None = None
+    extent: int = 1
 
     def __str__(self) -> str:
         line = f"{self.verdict.value} {self.subject:<10} {self.text}"
@@ -44,6 +47,10 @@ def noted(subject: str, text: str) -> Finding:
     return Finding(Verdict.NOTED, subject, text)
 
 
+def unchecked(subject: str, text: str) -> Finding:
+    return Finding(Verdict.UNCHECKED, subject, text)
+
+
 async def run_steps(
     steps: Mapping[str, Callable[[], Awaitable[Finding]]],
 ) -> AsyncIterator[Finding]:
@@ -60,9 +67,13 @@ async def report(findings: AsyncIterator[Finding]) -> int:
     otherwise 1.
     """
     problems = 0
+    skipped = 0
     async for finding in findings:
         print(finding, flush=True)
         problems += finding.verdict is Verdict.BAD
+        skipped += finding.verdict is Verdict.UNCHECKED
+    if skipped:
+        print(f"{skipped} not checked: see ? above")
     print("no problems found" if not problems else f"{problems} to be solved before the start")
     return min(problems, 1)
 

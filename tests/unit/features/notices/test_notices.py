@@ -9,13 +9,18 @@ import icalendar
 import pytest
 from ape import chain
 
-from rackstream.chain.roles import DISPUTES_ROLE, TRUSTEE, over
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.roles import DISPUTES_ROLE, TRANSFER_AGENT, TRUSTEE, over
+from rackstream.features.income.reader import newest_block
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
+from rackstream.features.notices.reader import NoticeReader
 from tests.support.borrowing import offer_and_borrow
 from tests.support.enforcement import ALL, attest_replacement
 from tests.support.oracle import Figures, ReporterGroup, reporter_keys
-from tests.support.owners import days_later, deployment, life, owned  # noqa: F401
+from tests.support.owners import days_later, deployment, get, life, owned  # noqa: F401
 from tests.support.pages import visiting
 from tests.support.raising import DAY
 from tests.support.scenario import SHARE, USD, current_epoch, default_spec
@@ -113,7 +118,7 @@ def test_notices__legal_orders__reach_their_wallets_and_the_voters(
 
     assert "frozen 5 shares" in taken["freeze"]["text"]
     assert taken["forced-transfer"]["deadline"] == court.order(1).executableAt
-    assert lost.keys() == {"freeze", "recovery", "forced-transfer"}
+    assert lost.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
     assert notices(customer)["recovery"]["command"] == "rackstream legal-order execute 2"
     court.cancelOrder(2, sender=transfer_agent)
     assert lost.keys() - notices().keys() == {"recovery"}
@@ -127,6 +132,92 @@ def test_notices__trustee_is_also_transfer_agent__warn_while_it_is(
     assert notices().keys() == {"both-offices"}
     life.system.authority.revokeRole(over(TRUSTEE, 1), transfer_agent, sender=registrar)
     assert notices() == {}
+
+
+def test_notices__wallet_is_added__tell_the_older_wallet_for_30_days(
+    notices, life, holder, customer
+):
+    attest_replacement(life, holder, customer)
+
+    assert customer.address in notices()["added-wallet"]["text"]
+    assert notices(customer) == {}
+    days_later(30)
+    assert "added-wallet" not in notices()
+
+
+def test_notices__recovery_of_a_lessee__say_how_to_save_the_lease(
+    notices, terminal, life, operator, holder, customer, keeper, transfer_agent
+):
+    life.give_usd(holder, 1_000 * USD)
+    offer = terminal.json("lease offer 1 --gpus 1 --price 2 --hours 48", operator)
+    terminal.ok(f"lease rent {offer['offerId']} --gpus 1 --hours 24", holder)
+    attest_replacement(life, holder, customer)
+    life.system.enforcement.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
+
+    command = notices()["lease-at-risk"]["command"]
+
+    terminal.ok(command.removeprefix("rackstream").replace("WALLET", keeper.address), holder)
+    assert "lease-at-risk" not in notices()
+
+
+def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
+    terminal, life, customer, holder, transfer_agent
+):
+    life.attest(customer)
+    court = life.system.enforcement
+    court.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
+    days_later(31)
+
+    for buyer in (customer, holder):
+        life.give_usd(buyer, 100 * USD)
+        terms = terminal.json("trade buy 1 --shares 1 --price 100 --dry-run", buyer)["terms"]
+        assert ("is open against your wallet" in str(terms)) == (buyer is customer)
+
+
+def test_notices__transfer_agent_is_dismissed__offer_a_vote(
+    notices, terminal, owned, life, transfer_agent, holder, customer
+):
+    authority = life.system.authority
+    data = authority.revokeRole.encode_input(over(TRANSFER_AGENT, 1), transfer_agent)
+    owned.consent(authority, data)
+    days_later(14)
+    owned.raised.vehicle.act(authority, data, sender=holder)
+
+    command = notices()["no-transfer-agent"]["command"]
+
+    terminal.ok(command.removeprefix("rackstream").replace("ADDRESS", customer.address), holder)
+
+
+def test_notices__real_money__warn_unless_the_admin_is_a_contract(notices, admin, monkeypatch):
+    monkeypatch.setattr(Deployment, "is_test_money", False)
+    assert notices().keys() == {"single-admin"}
+    chain.provider.set_code(admin.address, "0x00")
+    assert notices() == {}
+
+
+def test_notices__the_auction_or_the_vehicle_is_broken__say_what_is_not_checked(get, owned):
+    for contract, what in ((owned.raised.auction, "auction"), (owned.raised.vehicle, "offering")):
+        chain.provider.set_code(contract.address, "0x60006000fd")
+        chain.mine()
+        (answer,) = get("/v1/clusters/1/notices")
+        assert f"1-not-checked-{what}" in [notice["id"] for notice in answer.json()["notices"]]
+
+
+def test_notices__node_is_slow_with_events__say_that_uptime_is_not_checked(record, monkeypatch):
+    request = ChainClient.logs
+
+    async def slowly(*arguments, **named):
+        await asyncio.sleep(2.1)
+        return await request(*arguments, **named)
+
+    async def read(platform):
+        reader = NoticeReader(platform, PayerReader(platform, max_age_seconds=60))
+        reading = await newest_block(platform)
+        monkeypatch.setattr(ChainClient, "logs", slowly)
+        asyncio.get_running_loop().call_later(2, monkeypatch.undo)
+        return await reader.read(reading, 1)
+
+    assert [notice.id for notice in record.read(read)] == ["1-not-checked-uptime"]
 
 
 def _offer_loan(terminal, life, lender):

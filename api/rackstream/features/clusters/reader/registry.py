@@ -77,11 +77,11 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
 
 
 def dispute_risk(cluster_id: int, deliver_by: int) -> str:
-    """Warn that a dispute can leave the supplier unpaid. This applies only before release 0.4.0."""
+    """Warn that a dispute can leave the supplier unpaid."""
     return (
         f"A dispute can delay the acceptance test by up to {OLD_MARGIN_SECONDS // SECONDS_A_DAY}"
         f" days, and GPUs are only paid for if they are accepted by {utc(deliver_by)}. Sponsor and"
-        " trustee can agree on a later date before then:"
+        " trustee can propose a later date before then:"
         f" `rackstream consent request {cluster_id} --deliver-by DATE`"
     )
 

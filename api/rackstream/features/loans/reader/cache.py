@@ -14,7 +14,9 @@ from rackstream.types import ClusterId
 
 
 class LoanCache:
-    """Caches loans by block. Its methods raise UnknownCluster, Unavailable or ChainError."""
+    """Caches loans by block. Its methods raise UnknownCluster or Unavailable. If a cluster's
+    contracts are broken, `read_loans` and `read_calls` raise ChainError; the others find nothing.
+    """
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -22,19 +24,21 @@ class LoanCache:
         self._call_reader = PendingCallReader(platform)
 
     async def loans(self, reading: BlockReader, cluster_id: int) -> LoansReading | None:
-        return await self._loans(reading.block, reading.known(cluster_id))
+        known = reading.known(cluster_id)
+        return await unless_broken(self.read_loans(reading.block, known), known)
 
     async def pending_calls(self, reading: BlockReader, cluster_id: int) -> list[PendingCall]:
         """List the proposed calls that await consent or the end of their notice period."""
-        return await self._calls(reading.block, reading.known(cluster_id))
+        known = reading.known(cluster_id)
+        return await unless_broken(self.read_calls(reading.block, known), known) or []
 
     @cached()
-    async def _loans(self, block: Block, cluster_id: ClusterId) -> LoansReading | None:
-        return await unless_broken(self._loan_reader.read(cluster_id, block), cluster_id)
+    async def read_loans(self, block: Block, cluster_id: ClusterId) -> LoansReading | None:
+        return await self._loan_reader.read(cluster_id, block)
 
     @cached()
-    async def _calls(self, block: Block, cluster_id: ClusterId) -> list[PendingCall]:
+    async def read_calls(self, block: Block, cluster_id: ClusterId) -> list[PendingCall]:
         vehicle = await offered_by(self._platform, cluster_id, block.number)
         if vehicle is None:
             return []
-        return await unless_broken(self._call_reader.read(vehicle, block.number), cluster_id) or []
+        return await self._call_reader.read(vehicle, block.number)

@@ -282,9 +282,13 @@ class OfferingCache:
     async def term_sheet(self, block: Block, offering: OfferingReading) -> TermSheet:
         return await self.reader.term_sheet(offering, block)
 
-    @cached()
     async def at(self, block: Block, cluster_id: ClusterId) -> OfferingReading | None:
-        return await unless_broken(self.reader.read(cluster_id, block.number), cluster_id)
+        """Like `read`, but return None if the cluster's contracts are broken."""
+        return await unless_broken(self.read(block, cluster_id), cluster_id)
+
+    @cached()
+    async def read(self, block: Block, cluster_id: ClusterId) -> OfferingReading | None:
+        return await self.reader.read(cluster_id, block.number)
 
 
 async def unless_broken(reading: Awaitable[_Read | None], cluster_id: ClusterId) -> _Read | None:

@@ -1,0 +1,1 @@
+"""Tells the holders of offices what waits for them, as notices."""

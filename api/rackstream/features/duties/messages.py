@@ -1,0 +1,251 @@
+"""Builds the notices of duties. Each says what waits, what silence costs, and the command."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from rackstream.chain.views import ClusterStatus
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.loans.messages.calls import describe_call, short_id
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
+from rackstream.features.offerings.contract import OfferingState, Office
+from rackstream.features.offerings.delivery_risks import margin_warning
+from rackstream.features.offerings.reader.offerings import OfferingReading
+from rackstream.features.offerings.reader.pending_calls import PendingCall, new_payee_of
+from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, Bonds
+from rackstream.features.reporters.reader import OpenDispute
+from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
+from rackstream.formatting import counted, dollars, utc
+from rackstream.types import EPOCH_SECONDS, ZERO_DIGEST, Address, ClusterId
+
+
+def _action(label: str, cluster_id: int, page: str, command: str) -> Action:
+    return Action(label, f"/cluster/{cluster_id}{page}", f"rackstream {command}")
+
+
+# -- the platform's offices -----------------------------------------------------------------------
+
+
+def ruling(dispute: OpenDispute, now: int, *, delays_acceptance: bool) -> Notice:
+    cluster_id = dispute.cluster_id
+    subject = f"{cluster_id} --epoch {dispute.epoch}"
+    outcome = "the hour counts as down" if dispute.is_refuted else "the posted figures count"
+    text = (
+        f"The figures of the hour from {utc(epoch_start(dispute.epoch))} are disputed, and no later"
+        f" hour becomes final. Without your ruling by {utc(dispute.deadline_at)}, {outcome}."
+    )
+    if delays_acceptance:
+        text += " Rule today: the acceptance test waits, which can cost the supplier its escrow."
+    label = "Rule, with --stand or --figures"
+    action = _action(label, cluster_id, "#machine", f"dispute rule {subject}")
+    if now >= dispute.deadline_at:
+        action = _action("Close it", cluster_id, "#machine", f"dispute expire {subject}")
+    return Notice(
+        Kind.RULING_DUE,
+        ALERT if delays_acceptance else WARNING,
+        cluster_id,
+        text,
+        action,
+        deadline=dispute.deadline_at,
+        key=dispute.epoch,
+    )
+
+
+def opening(offering: OfferingReading) -> Notice:
+    cluster_id = offering.cluster_id
+    closes_at = offering.terms.closes_at
+    text = (
+        "The sponsor has fixed the terms. Nobody can subscribe until you open the offering, and"
+        f" without subscribers it fails on {utc(closes_at)}."
+    )
+    command = "offering create --file cluster.toml"
+    action = _action("Check and open it", cluster_id, "/offering", command)
+    return Notice(Kind.OPENING_DUE, WARNING, cluster_id, text, action, deadline=closes_at)
+
+
+def appointment(cluster_id: ClusterId, elected: Address | None) -> Notice:
+    text = "The cluster has no trustee. It cannot go live, borrow or recover a wallet without one."
+    if elected:
+        text = f"The holders have voted for {elected} as trustee. Only you can make that change."
+    command = f"cluster appoint {cluster_id} --power trustee --who {elected or 'ADDRESS'}"
+    action = _action("Appoint the trustee", cluster_id, "", command)
+    return Notice(Kind.TRUSTEE_DUE, WARNING, cluster_id, text, action, key=elected or "")
+
+
+def reporter_set(bonds: Bonds) -> Iterator[Notice]:
+    def is_eligible(operator: Address) -> bool:
+        return bonds.usd6[operator] >= MINIMUM_BOND_USD6
+
+    def schedule(operators: Iterable[Address]) -> Action:
+        named = " ".join(each for each in operators if is_eligible(each)) or "OPERATORS"
+        return Action("Schedule a set", "/", f"rackstream reporter set schedule {named}")
+
+    if not all(map(is_eligible, bonds.scheduled)):
+        text = "The scheduled set cannot start, because a member's bond is too small."
+        action = Action("Cancel it", "/", "rackstream reporter set cancel")
+        yield Notice(Kind.REPORTERS_DUE, WARNING, None, text, action, key="stuck")
+    if bonds.scheduled:
+        return
+    for member in bonds.unbonded:
+        text = (
+            f"The reporter {member} has lost its bond. Until you replace it, it counts for the"
+            " quorum, and can sign false figures at no cost."
+        )
+        yield Notice(Kind.REPORTERS_DUE, ALERT, None, text, schedule(bonds.members), key=member)
+    if applicants := bonds.applicants:
+        text = (
+            f"Registered, but in no set: {counted(len(applicants), 'reporter')}. Anybody can"
+            " register, so check who they are. They report nothing until you add them."
+        )
+        action = schedule([*bonds.members, *applicants])
+        severity = INFO if bonds.members else WARNING
+        yield Notice(Kind.REPORTERS_DUE, severity, None, text, action, key=f"new-{applicants[-1]}")
+
+
+# -- a cluster's offices --------------------------------------------------------------------------
+
+
+def final_terms(cluster_id: ClusterId) -> Notice:
+    text = "The cluster is registered. Its offering cannot open until you fix the terms."
+    command = f"offering finalize {cluster_id} --file cluster.toml"
+    action = _action("Fix the terms", cluster_id, "", command)
+    return Notice(Kind.TERMS_DUE, WARNING, cluster_id, text, action)
+
+
+def consent(
+    cluster_id: ClusterId,
+    call: PendingCall,
+    office: Office,
+    *,
+    debts: Mapping[Address, int],
+    now: int,
+) -> Iterator[Notice]:
+    """Yield a notice if the call waits for this office's answer, or only for its execution."""
+    lapses = [answer.lapses_at for answer in call.consents.values() if answer.agreed]
+    if not lapses:
+        return
+    key = short_id(call.id)
+    title = describe_call(call.data, call.target, debts).title
+    deadline = min(lapses)
+    is_asked = office is Office.SPONSOR or office in call.waits_for
+    if call.ready_at is not None and call.ready_at <= now:
+        kind = Kind.EXECUTION_DUE
+        verb = "execute"
+        text = f"This change is agreed, and lapses on {utc(deadline)} unless executed: {title}."
+    elif is_asked and office not in call.consents:
+        kind = Kind.CONSENT_DUE
+        verb = "approve"
+        deadline = call.ready_at or deadline
+        outcome = "can be made without you" if call.ready_at else "lapses"
+        text = f"Approve this change, or object: {title}. On {utc(deadline)} it {outcome}."
+    else:
+        return
+    command = f"consent {verb} {cluster_id} {key}"
+    action = _action(f"{verb.capitalize()} it", cluster_id, "/loans#consents", command)
+    yield Notice(kind, WARNING, cluster_id, text, action, deadline=deadline, key=key)
+
+
+def _awaits_hardware(cluster: ClusterReading, offering: OfferingReading) -> bool:
+    return offering.state is OfferingState.SOLD and cluster.registered.status < ClusterStatus.LIVE
+
+
+def _last_go_live(offering: OfferingReading) -> int:
+    """Measuring begins at the next full hour, which must not be after the delivery date."""
+    return offering.terms.deliver_by // EPOCH_SECONDS * EPOCH_SECONDS
+
+
+def going_live(
+    cluster: ClusterReading, offering: OfferingReading, *, has_scheduled_gpus: bool
+) -> Iterator[Notice]:
+    if not _awaits_hardware(cluster, offering):
+        return
+    deadline = _last_go_live(offering)
+    cost = f"The offering fails unless the cluster is live before {utc(deadline)}."
+    if cluster.spec.gpu_set_root != ZERO_DIGEST:
+        text = f"The GPUs are registered: certify them when they run. {cost}"
+        command = f"cluster go-live {cluster.id} --certificate DOCUMENT"
+        action = _action("Take the cluster live", cluster.id, "/offering", command)
+        yield Notice(Kind.GO_LIVE_DUE, WARNING, cluster.id, text, action, deadline=deadline)
+    elif not has_scheduled_gpus:
+        text = f"The shares are sold: get the list of GPUs from the operator. {cost}"
+        command = f"cluster spec schedule {cluster.id} --gpus gpus.json"
+        action = _action("Register the GPUs", cluster.id, "/offering", command)
+        yield Notice(Kind.GPUS_DUE, WARNING, cluster.id, text, action, deadline=deadline)
+
+
+def delivery(cluster: ClusterReading, offering: OfferingReading, now: int) -> Iterator[Notice]:
+    """Yield the deadline of the hardware, for supplier and sponsor."""
+    action = _action("See the offering", cluster.id, "/offering", f"offering view {cluster.id}")
+    if _awaits_hardware(cluster, offering):
+        deadline = _last_go_live(offering)
+        text = (
+            f"The shares are sold. Unless the GPUs are delivered and live before {utc(deadline)},"
+            " the offering fails, and its escrow is refunded."
+        )
+        yield Notice(Kind.DELIVERY_DUE, WARNING, cluster.id, text, action, deadline=deadline)
+    elif offering.awaits_gpus:
+        deadline = offering.terms.deliver_by
+        risk = margin_warning(offering, now)
+        text = risk or f"GPUs are only paid for if they pass their test by {utc(deadline)}."
+        if cluster.reports.is_disputed:
+            text = f"A dispute holds up the test: ask the arbiter to rule today. {text}"
+        severity = WARNING if risk or cluster.reports.is_disputed else INFO
+        yield Notice(Kind.ACCEPTANCE_DUE, severity, cluster.id, text, action, deadline=deadline)
+
+
+def supplier_money(offering: OfferingReading, calls: Iterable[PendingCall]) -> Iterator[Notice]:
+    cluster_id = offering.cluster_id
+    if usd6 := offering.releasable_usd6:
+        text = f"{dollars(usd6)} is due to you, and stays in escrow until somebody releases it."
+        action = _action(
+            "Release it", cluster_id, "/offering", f"offering pay-supplier {cluster_id}"
+        )
+        key = offering.totals.released_usd6
+        yield Notice(Kind.PAYMENT_DUE, INFO, cluster_id, text, action, key=key)
+    for call in calls:
+        if payee := new_payee_of(call.data):
+            text = f"It is proposed that {payee} replaces you as supplier, and gets the escrow."
+            command = f"consent list {cluster_id}"
+            action = _action("See the change", cluster_id, "/loans#consents", command)
+            kind = Kind.RUNNING_NOTICE
+            yield Notice(kind, ALERT, cluster_id, text, action, deadline=call.ready_at, key=payee)
+
+
+def legal_order(order: Order, now: int, *, is_trustee: bool) -> Iterator[Notice]:
+    """Yield the next step of an order, for the trustee or the transfer agent."""
+    if order.status is OrderStatus.PROPOSED:
+        verb = "confirm" if is_trustee else "view"
+        step = "the trustee’s confirmation"
+    elif is_trustee or now < order.executable_at:
+        return
+    elif order.kind is OrderKind.RECOVERY:
+        verb = "view"
+        step = f"its execution by the new wallet, {order.to}"
+    else:
+        verb = "execute"
+        step = "its execution"
+    text = (
+        f"Legal order {order.order_id} against {order.owner} waits for {step}. It lapses on"
+        f" {utc(order.expires_at)}."
+    )
+    command = f"legal-order {verb} {order.order_id}"
+    yield Notice(
+        Kind.ORDER_DUE,
+        INFO if verb == "view" else WARNING,
+        ClusterId(order.cluster_id),
+        text,
+        _action(f"{verb.capitalize()} it", order.cluster_id, "", command),
+        deadline=order.expires_at,
+        key=f"{order.order_id}-{order.status:d}",
+    )
+
+
+def freeze(cluster_id: ClusterId, wallet: Address, ends_at: int) -> Notice:
+    text = (
+        f"The transfer agent has frozen shares of {wallet}. Unless the trustee confirms the freeze,"
+        f" anybody can lift it from {utc(ends_at)} on."
+    )
+    command = f"share freeze confirm {cluster_id} --wallet {wallet}"
+    action = _action("The trustee confirms it", cluster_id, "", command)
+    return Notice(Kind.FREEZE_DUE, WARNING, cluster_id, text, action, deadline=ends_at, key=wallet)

@@ -1,0 +1,206 @@
+"""Finds an account's offices, and reads what waits for each of them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection
+from enum import Enum, auto
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.concurrency import map_concurrently
+from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
+from rackstream.features.duties import messages
+from rackstream.features.notices.messages import not_checked
+from rackstream.features.notices.notice import Notice
+from rackstream.features.notices.reader import NEWS_SECONDS, NoticeReader
+from rackstream.features.offerings.contract import OfferingState, Office, Vehicle, first_block
+from rackstream.features.offerings.reader.offerings import unless_broken
+from rackstream.features.reporters.reader import OpenDisputeReader
+from rackstream.kit.caches import BLOCKS_KEPT, cached
+from rackstream.types import ZERO_DIGEST, Address, ClusterId
+
+_PARALLEL: Final = 64
+_PARTIES_SECONDS: Final = 600
+"""How long a cluster's sponsor and supplier are cached. They have no role to follow by events."""
+
+
+class _Job(Enum):
+    TRUSTEE = auto()
+    TRANSFER_AGENT = auto()
+    SPONSOR = auto()
+    SUPPLIER = auto()
+
+
+_POWERS: Final = {roles.TRUSTEE: _Job.TRUSTEE, roles.TRANSFER_AGENT: _Job.TRANSFER_AGENT}
+_CONSENTING: Final = {_Job.TRUSTEE: Office.TRUSTEE, _Job.SPONSOR: Office.SPONSOR}
+
+_Jobs = dict[ClusterId, set[_Job]]
+
+
+class DutyReader:
+    """Reads duties. Its methods raise Unavailable or ChainError."""
+
+    def __init__(self, platform: Platform, notices: NoticeReader) -> None:
+        self._platform = platform
+        self._notices = notices
+        self._disputes = OpenDisputeReader(platform)
+        self._freezes: FollowedEvents | None = None
+        if record := platform.deployment.find("Enforcement"):
+            names = ["AccountFrozen", "FreezeMoved"]
+            self._freezes = FollowedEvents(platform.contract("Enforcement"), names, record.block)
+
+    async def read(self, reading: BlockReader, account: Address) -> list[Notice]:
+        block = reading.block
+        members = await self._notices.roles.members(block)
+        duties: list[Notice] = []
+        if account in members.of(roles.ARBITER_ROLE):
+            duties += await self._of_arbiter(block)
+        if account in members.of(roles.REGISTRAR_ROLE):
+            duties += await self._of_registrar(reading)
+        if account in members.of(roles.ORACLE_ADMIN_ROLE):
+            duties += messages.reporter_set(await self._notices.bonds.at(block))
+        jobs = (await self._jobs(block)).get(account, {})
+
+        async def in_cluster(cluster_id: ClusterId) -> list[Notice]:
+            own = jobs[cluster_id]
+            found = await unless_broken(self._financing(reading, cluster_id, own), cluster_id)
+            if found is None:
+                found = [not_checked(cluster_id, "duties")]
+            return found + await self._legal(block, cluster_id, own)
+
+        for found in await map_concurrently(in_cluster, sorted(jobs), _PARALLEL):
+            duties += found
+        # An account with two offices can get a duty from both.
+        return list({duty.id: duty for duty in duties}.values())
+
+    @cached(BLOCKS_KEPT)
+    async def _jobs(self, block: Block) -> dict[Address, _Jobs]:
+        members = await self._notices.roles.members(block)
+        jobs = defaultdict[Address, _Jobs](lambda: defaultdict(set))
+
+        async def add(role: int) -> None:
+            power = role >> 32
+            cluster_id = ClusterId(role & roles.MAX_CLUSTER_ID)
+            for account in members.of(role):
+                if power in _POWERS:
+                    jobs[account][cluster_id].add(_POWERS[power])
+                elif power == roles.ISSUER:
+                    period = block.time // _PARTIES_SECONDS
+                    for job, party in (await self._parties(cluster_id, account, period)).items():
+                        jobs[party][cluster_id].add(job)
+
+        await map_concurrently(add, members.names(), _PARALLEL)
+        return jobs
+
+    @cached(MAX_CLUSTERS)
+    async def _parties(
+        self, cluster_id: ClusterId, issuer: Address, _period: int
+    ) -> dict[_Job, Address]:
+        if (offering := self._notices.offerings.reader.contract) is None:
+            return {}
+        try:
+            sponsor = await Vehicle(self._platform.client, issuer).sponsor()
+        except (ContractReverted, UndecodableAnswer):
+            # The issuer is not a Vehicle.
+            return {}
+        return {_Job.SPONSOR: sponsor, _Job.SUPPLIER: (await offering.terms_of(cluster_id)).payee}
+
+    async def _of_arbiter(self, block: Block) -> list[Notice]:
+        duties = []
+        for dispute in await self._disputes.at(block.number):
+            offering = await self._notices.offerings.at(block, dispute.cluster_id)
+            is_tested = offering is not None and offering.awaits_gpus
+            duties.append(messages.ruling(dispute, block.time, delays_acceptance=is_tested))
+        return duties
+
+    async def _of_registrar(self, reading: BlockReader) -> list[Notice]:
+        offerings = self._notices.offerings
+        members = await self._notices.roles.members(reading.block)
+        offered = await offerings.offered(reading)
+        clusters = await reading.by_id(offered)
+        duties = []
+        for offering in await offerings.offerings(reading, offered):
+            status = clusters[offering.cluster_id].registered.status
+            if offering.state is OfferingState.FAILED or status is ClusterStatus.RETIRED:
+                continue
+            if status is ClusterStatus.PROPOSED:
+                duties.append(messages.opening(offering))
+            cluster_id = offering.cluster_id
+            trustees = members.of(roles.over(roles.TRUSTEE, cluster_id))
+            elected = await self._elected_trustee(reading.block, offering.totals.vehicle)
+            if not trustees or (elected and elected not in trustees):
+                duties.append(messages.appointment(cluster_id, elected))
+        return duties
+
+    async def _elected_trustee(self, block: Block, vehicle: Address) -> Address | None:
+        """Return the trustee for whom the holders have lately asked, if any."""
+        requests = await self._trustee_requests(vehicle)
+        if requests is None or not (events := await requests.until(block.number)):
+            return None
+        is_recent = await requests.time_of(events[-1]) > block.time - NEWS_SECONDS
+        return Address(events[-1].fields["trustee"]) if is_recent else None
+
+    @cached(MAX_CLUSTERS)
+    async def _trustee_requests(self, vehicle: Address) -> FollowedEvents | None:
+        found = await governance_of(Vehicle(self._platform.client, vehicle))
+        if found is None or found.governor is None:
+            return None
+        return FollowedEvents(found.governor, ["TrusteeRequested"], first_block(self._platform))
+
+    async def _financing(
+        self, reading: BlockReader, cluster_id: ClusterId, jobs: Collection[_Job]
+    ) -> list[Notice]:
+        block = reading.block
+        cluster = await reading.cluster(cluster_id)
+        offering = await self._notices.offerings.read(block, cluster_id)
+        status = cluster.registered.status
+        if offering is None:
+            is_due = _Job.SPONSOR in jobs and status is ClusterStatus.PROPOSED
+            return [messages.final_terms(cluster_id)] if is_due else []
+        if offering.state is OfferingState.FAILED or status is ClusterStatus.RETIRED:
+            return []
+        calls = await self._notices.loans.read_calls(block, cluster_id)
+        loans = await self._notices.loans.loans(reading, cluster_id) if calls else None
+        debts = loans.debts_usd6 if loans else {}
+        duties: list[Notice] = []
+        for office in (office for job, office in _CONSENTING.items() if job in jobs):
+            for call in calls:
+                duties += messages.consent(cluster_id, call, office, debts=debts, now=block.time)
+        if _Job.TRUSTEE in jobs:
+            change = await self._platform.registry.scheduled_spec(cluster_id, block=block.number)
+            has_gpus = change is not None and change[0].gpu_set_root != ZERO_DIGEST
+            duties += messages.going_live(cluster, offering, has_scheduled_gpus=has_gpus)
+        if _Job.SPONSOR in jobs or _Job.SUPPLIER in jobs:
+            duties += messages.delivery(cluster, offering, block.time)
+        if _Job.SUPPLIER in jobs:
+            duties += messages.supplier_money(offering, calls)
+        return duties
+
+    async def _legal(
+        self, block: Block, cluster_id: ClusterId, jobs: Collection[_Job]
+    ) -> list[Notice]:
+        # The trustee comes last, so that its version of a duty wins.
+        offices = [job for job in (_Job.TRANSFER_AGENT, _Job.TRUSTEE) if job in jobs]
+        if not offices or self._freezes is None:
+            return []
+        duties: list[Notice] = []
+        for order in await self._notices.orders.in_cluster(block, cluster_id):
+            for job in offices:
+                duties += messages.legal_order(order, block.time, is_trustee=job is _Job.TRUSTEE)
+        wallets = {
+            fields.get("account") or fields["replacement"]
+            for fields in (event.fields for event in await self._freezes.until(block.number))
+            if fields["clusterId"] == cluster_id and fields["expiresAt"] > block.time
+        }
+        enforcement = self._platform.contract("Enforcement")
+        for wallet in sorted(wallets):
+            frozen = await enforcement.read("freezeOf", cluster_id, wallet, block=block.number)
+            if frozen.expiresAt > block.time:
+                duties.append(messages.freeze(cluster_id, wallet, frozen.expiresAt))
+        return duties

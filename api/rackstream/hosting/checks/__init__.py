@@ -1,0 +1,1 @@
+"""The checks of `rackstream status` and `serve`. Each is good, bad, a remark, or not checked."""

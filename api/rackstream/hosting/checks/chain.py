@@ -1,0 +1,170 @@
+"""Checks the node, the reporters, the cluster's reports and income, and the gas account."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import httpx
+
+from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.income_check import Result
+from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.domain.telemetry.reports import quorum
+from rackstream.errors import RackstreamError
+from rackstream.features.income.check import describe_check
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.messages import is_down
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.formatting import coins, percent, utc
+from rackstream.hosting import gas
+from rackstream.hosting.checks.machine import REMEDIES
+from rackstream.hosting.config import Config
+from rackstream.hosting.keystores import keystore_of
+from rackstream.hosting.parties import reporter_set_steps
+from rackstream.kit.cli.accounts import address_in
+from rackstream.redaction import host_of, redacted
+from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
+from rackstream.service.preflight.public_url import failure_at
+from rackstream.tls import tls_context
+from rackstream.types import Epoch
+
+_GOOD_PERCENT: Final = 95
+_REPORT_SECONDS: Final = 900
+"""A report counts as late this long after its hour ends. The alert RackstreamReportLate uses the
+same limit."""
+
+
+async def check_chain(config: Config, platform: Platform) -> list[Finding]:
+    """Check the node, the reporters' URLs, the last report and the gas account."""
+    client = platform.client
+    checks = {}
+    if config.platform_file or config.listed is None:
+        checks["reporters"] = _reporters
+    if config.listed is not None:
+        checks |= {"report": _report, "uptime": _uptime}
+    checks["gas"] = _gas_account
+    findings = []
+    try:
+        head = await client.block()
+        age = f"block {head.number} of {client.node.host} is {client.head_age_seconds:.0f} s old"
+        for subject in list(checks):
+            findings += await checks[subject](config, platform)
+            del checks[subject]
+    except (RackstreamError, OSError) as error:
+        skipped = [unchecked(subject, "is not checked without the node") for subject in checks]
+        return [bad("node", str(error), REMEDIES["chain"]), *findings, *skipped]
+    return [good("node", age), *findings]
+
+
+async def _reporters(config: Config, platform: Platform) -> list[Finding]:
+    directory = config.directory(platform)
+    await directory.refresh()
+    published = directory.reporters
+    count = len(directory.members)
+    if config.reporters:
+        # Their accounts are not known.
+        marks = dict.fromkeys((url.rstrip("/") for url in config.reporters), '"reporter"')
+    else:
+        marks = {url: signer for signer, url in published.items()}
+    async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
+        answers = await asyncio.gather(
+            *(failure_at(http, url, "reporter", mark) for url, mark in marks.items())
+        )
+    answering = answers.count(None)
+    needed = 1 if config.reporters or not count else quorum(count)
+    text = f"{len(published)} of the {count} in the set have published a URL; {answering} answer"
+    remedy = (
+        "each reporter needs a publicUrl that answers" if count else "the founder schedules a set"
+    )
+    found = [good("reporters", text) if answering >= needed else bad("reporters", text, remedy)]
+    found += [noted("reporters", redacted(failure)) for failure in answers if failure]
+    if config.listed is None:
+        found += [noted("reporters", step) for step in await reporter_set_steps(platform)]
+    if directory.failure:
+        remedy = "tell the founder. Until then, changes of reporters' URLs do not reach you"
+        found.append(bad("platform", directory.failure, remedy))
+    elif directory.url:
+        found.append(good("platform", f"{host_of(directory.url)} answers"))
+    return found
+
+
+async def _report(config: Config, platform: Platform) -> list[Finding]:
+    epoch = Epoch(await platform.oracle.next_epoch(config.gpus.cluster_id))
+    if not epoch:
+        return [noted("report", "the cluster is not measured")]
+    text = f"the hours before {utc(epoch_start(epoch))} are reported"
+    if (await platform.client.block()).time <= epoch_end(epoch) + _REPORT_SECONDS:
+        return [good("report", text)]
+    module = "oracle" if "reporter" in config.services else "agent"
+    return [bad("report", f"is late: only {text}", f"`rackstream {module} check`")]
+
+
+async def _uptime(config: Config, platform: Platform) -> list[Finding]:
+    """Only the last hour can make this bad, because nobody can mend earlier ones."""
+    hour = await _last_hour(platform, config.gpus.cluster_id)
+    if hour is None:
+        return []
+    meters = await platform.oracle.reading(config.gpus.cluster_id)
+    periods = {
+        "since going live": (meters.available_gpu_seconds, meters.contracted_gpu_seconds),
+        "in the last reported hour": (hour.available_gpu_seconds, hour.contracted_gpu_seconds),
+    }
+    text = "; ".join(
+        f"{percent(available, contracted)} of the GPU time was available {period}"
+        for period, (available, contracted) in periods.items()
+        if contracted
+    )
+    if not hour.contracted_gpu_seconds:
+        return [unchecked("uptime", "the last reported hour has no measured GPUs")]
+    if is_down(hour):
+        return [bad("uptime", text, "`rackstream agent check`. The next good hour clears this")]
+    is_good = all(100 * part >= _GOOD_PERCENT * whole for part, whole in periods.values())
+    return [good("uptime", text) if is_good else noted("uptime", text)]
+
+
+async def _last_hour(platform: Platform, cluster_id: int) -> ClusterFigures | None:
+    """Read the newest reported hour, final or not. None unless the cluster is being measured."""
+    oracle = platform.oracle
+    first, _ = await platform.registry.epoch_range(cluster_id)
+    epoch = await oracle.next_epoch(cluster_id) - 1
+    if epoch < first:
+        return None
+    word, final_at, _ = await oracle.read("postedFigures", cluster_id, epoch)
+    if final_at:
+        return ClusterFigures.unpack(word)
+    start = platform.block_of("MetricsOracle")
+    events = oracle.newest_first(["FiguresFinal"], from_block=start, first_indexed=cluster_id)
+    event = await anext(events, None)
+    return ClusterFigures.unpack(event.fields["figures"]) if event else None
+
+
+async def check_income(config: Config, platform: Platform) -> list[Finding]:
+    """Compare the cluster's income with its GPU usage. A mismatch is a note, never a failure."""
+    if config.listed is None:
+        return []
+    try:
+        notices, cluster_id = NoticeReader(platform), config.gpus.cluster_id
+        payers = await notices.payers.read(await newest_block(platform), cluster_id)
+        check = await notices.income.check(payers, cluster_id)
+    except (RackstreamError, OSError) as error:
+        return [unchecked("income", f"is not checked: {error}")]
+    text = describe_check(check)
+    if check.is_warning:
+        text += " Holders see this as a warning. `rackstream income import` passes income on."
+    return [(good if check.result is Result.MATCHES else noted)("income", text)]
+
+
+async def _gas_account(config: Config, platform: Platform) -> list[Finding]:
+    client = platform.client
+    if not (cap := config.weekly_cap_wei):
+        return [noted("gas", f"is not refilled: add [gas] with a weeklyCap to {config.path.name}")]
+    account = address_in(keystore_of(config.keys, "gas"))
+    held, used = await client.balance_of(account), await gas.refilled_wei(config, client)
+    text = f"{account} has {coins(held)} coins; {coins(used)} of {coins(cap)} refilled this week"
+    if held < cap // gas.PORTIONS:
+        return [bad("gas", text, "send it coins, or `rackstream apply`")]
+    if used >= cap:
+        return [bad("gas", text, "raise weeklyCap, or replace a drained key: `rackstream key`")]
+    return [good("gas", text)]

@@ -1,0 +1,60 @@
+"""Finds what waits for a machine's party: its offices' duties, and investors' applications."""
+
+from __future__ import annotations
+
+import httpx
+
+from rackstream.chain.platform import Platform
+from rackstream.errors import RackstreamError, reason_of
+from rackstream.features.duties.reader import DutyReader
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.notice import Kind
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.formatting import counted
+from rackstream.hosting import programs
+from rackstream.hosting.config import Config
+from rackstream.kit.cli.accounts import find_signer
+from rackstream.service.preflight.findings import Finding, good, noted, unchecked
+from rackstream.tls import tls_context
+from rackstream.types import Address
+
+
+def accounts_of(config: Config) -> list[Address]:
+    """Return the accounts in `[notify]`, or else the machine's account and those in `[roles]`."""
+    if config.notify and config.notify.accounts:
+        return list(config.notify.accounts)
+    owner = find_signer(str(config.connection.account)).address
+    return list(dict.fromkeys([owner, *config.roles.values()]))
+
+
+async def check_duties(config: Config, platform: Platform) -> list[Finding]:
+    reader = DutyReader(platform, NoticeReader(platform))
+    found = []
+    try:
+        reading = await newest_block(platform)
+        for account in accounts_of(config):
+            for duty in await reader.read(reading, account):
+                result = unchecked if duty.kind is Kind.NOT_CHECKED else noted
+                found.append(result("duties", str(duty)))
+        if applications := await pending_applications(config):
+            found.append(noted("duties", describe_applications(len(applications))))
+    except (RackstreamError, OSError, httpx.HTTPError, ValueError) as error:
+        found.append(unchecked("duties", f"are not all checked: {reason_of(error)}"))
+    return found or [good("duties", "nothing waits for you")]
+
+
+async def pending_applications(config: Config) -> list[int]:
+    """Return the Unix time of each undecided application. Raises HTTPError, OSError, ValueError."""
+    if (url := programs.urls_of(config).get("admissions")) is None:
+        return []
+    headers = {b"Authorization": b"Bearer " + programs.token_file(config).read_bytes().strip()}
+    async with httpx.AsyncClient(verify=tls_context(), timeout=60) as http:
+        answer = await http.get(f"{url}/v1/applications?state=pending", headers=headers)
+    return [application["createdAt"] for application in answer.raise_for_status().json()]
+
+
+def describe_applications(count: int) -> str:
+    return (
+        f"Decide {counted(count, 'application')}. Applicants cannot invest until then:"
+        " `rackstream application list`"
+    )

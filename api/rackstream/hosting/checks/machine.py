@@ -1,0 +1,180 @@
+"""Checks a machine's services, public URLs, GPUs, disk and backup.
+
+A service's state comes from its `/readyz` and `/metrics`, which the alert rules also read.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+import shutil
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import httpx
+from prometheus_client.parser import text_string_to_metric_families
+from prometheus_client.samples import Sample
+
+from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.hosting import gas, programs
+from rackstream.hosting.config import SERVICES, Config
+from rackstream.hosting.keystores import keystore_of
+from rackstream.kit.cli.accounts import address_in
+from rackstream.service.health import disk_failure
+from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
+from rackstream.service.preflight.public_url import failure_at
+from rackstream.tls import tls_context
+
+BACKUP_FILE: Final = "last-backup"
+"""A file in the data folder that holds the Unix time and the path of the last backup."""
+
+_BACKUP_DAYS: Final = 2
+_NAMED_GPUS: Final = 3
+
+REMEDIES: Final = {
+    "chain": "add a second provider to rpcUrl, after a comma, and restart `rackstream serve`",
+    "balance": "`rackstream apply` sends it coins from your account",
+    "disk": "free some space: `du -sh var/*` shows what takes it",
+    "servers": "start the model server, then `rackstream gateway check`",
+    "fleet": "`rackstream apply`",
+    "registered": "`rackstream apply`",
+    "role": "`rackstream apply`",
+    "faucet": "`rackstream apply`",
+}
+"""The advice for each failed readiness check. The default is to run the service's `check`."""
+
+
+_NOT_LIVE: Final = "ask the cluster's trustee or issuer: `rackstream apply` shows their next step"
+
+
+async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
+    """Check the services, the disk and the backup. If `is_thorough` is false, skip the web server's
+    readiness check, because that check sends requests to the chain node."""
+    async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
+        services = await asyncio.gather(
+            *(
+                _service(config, http, name, is_thorough or name != "web")
+                for name in config.services
+            )
+        )
+    folder = config.data if config.data.exists() else config.path.parent
+    disk = good("disk", f"{shutil.disk_usage(folder).free / 10**9:,.1f} GB free")
+    if failure := disk_failure(folder):
+        disk = bad("disk", failure, REMEDIES["disk"])
+    return [*(finding for findings in services for finding in findings), disk, _backup(config)]
+
+
+async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: bool) -> list[Finding]:
+    if (url := programs.urls_of(config).get(name)) is None:
+        return [unchecked(name, f"is not watched: give it a port in [{name}]")]
+    try:
+        answer = (await http.get(f"{url}/{'readyz' if asks else 'livez'}")).json()
+        if not isinstance(answer, dict) or not answer.keys() & {"isReady", "isAlive"}:
+            remedy = f"read var/logs/{name}.log, and see which program has the port"
+            return [bad(name, f"does not report its state at {url}", remedy)]
+        samples = await _metrics(http, url) if name in gas.WEEKLY_GAS else []
+    except (httpx.HTTPError, ValueError):
+        return [bad(name, f"does not answer at {url}", "`rackstream serve` starts it")]
+    findings = _failures(config, name, answer.get("failures")) or [_ready(name, samples)]
+    if name == "agent":
+        findings += _gpus(config, answer)
+    if name in config.public_urls:
+        findings.append(await _public_url(config, http, name))
+    return [*findings, *_sales(samples)]
+
+
+async def _metrics(http: httpx.AsyncClient, url: str) -> list[Sample]:
+    text = (await http.get(f"{url}/metrics")).raise_for_status().text
+    return [sample for family in text_string_to_metric_families(text) for sample in family.samples]
+
+
+def _failures(config: Config, name: str, failures: Any) -> list[Finding]:
+    if not isinstance(failures, dict):
+        failures = {"chain" if name == "web" else name: text for text in failures or ()}
+    remedies = REMEDIES if config.own_cluster else REMEDIES | {"fleet": _NOT_LIVE}
+    check = f"`rackstream {SERVICES[name].module} check`, and read var/logs/{name}.log"
+    return [bad(name, text, remedies.get(key, check)) for key, text in failures.items()]
+
+
+def _ready(name: str, samples: Sequence[Sample]) -> Finding:
+    days = next(
+        (sample.value for sample in samples if sample.name.endswith("_balance_days")), math.inf
+    )
+    ready = f"ready, with gas for {days:,.1f} days" if math.isfinite(days) else "ready"
+    return bad(name, ready, REMEDIES["balance"]) if days < 1 else good(name, ready)
+
+
+def _gpus(config: Config, answer: Mapping[str, Any]) -> Iterator[Finding]:
+    """Compare the GPUs that the agent reads with those that the manifest lists for it."""
+    if answer["failures"]:
+        yield unchecked("gpus", "are not checked, because the agent is not ready")
+        return
+    # A machine can have GPUs that are not part of the cluster.
+    foreign = [text for text in answer["missing"] if "is not registered" in text]
+    problems = [text for text in answer["missing"] if text not in foreign]
+    problems += [f"GPU {name} reports a fault" for name in answer.get("faulty", ())]
+    problems += answer["unproven"]
+    now_ms = int(time.time() * 1_000)
+    own = config.listed.agent_gpus(answer["agent"]) if config.listed else ()
+    listed = sum(gpu.in_service(now_ms, now_ms + 1) for gpu in own)
+    # An agent does not miss GPUs that were gone before its start.
+    absent = max(listed + len(foreign) - answer.get("gpus", math.inf), 0)
+    if extent := absent + len(problems):
+        named = [f"{absent} are not found"] if absent else []
+        named += problems[:_NAMED_GPUS]
+        if more := problems[_NAMED_GPUS:]:
+            named.append(f"and {len(more)} more")
+        remedy = "such GPUs count as down: `rackstream agent check` finds the cause"
+        yield replace(bad("gpus", "; ".join(named), remedy), extent=extent)
+    elif "gpus" not in answer:
+        yield noted("gpus", "none was lost since the start of this older agent")
+    else:
+        yield good("gpus", f"{answer['gpus'] - len(foreign)} are measured")
+    yield from (noted("gpus", text) for text in foreign[:_NAMED_GPUS])
+
+
+async def _public_url(config: Config, http: httpx.AsyncClient, name: str) -> Finding:
+    url = config.public_urls[name]
+    mark = "rackstream.css" if name == "web" else address_in(keystore_of(config.keys, name))
+    if failure := await failure_at(http, url, name, mark):
+        remedy = (
+            "start Caddy with the output of `rackstream serve --caddyfile`; check DNS and ports"
+        )
+        return bad("public", failure, remedy)
+    return good("public", f"{url} answers")
+
+
+def _sales(samples: Sequence[Sample]) -> Iterator[Finding]:
+    for sample in samples:
+        if sample.name == "rackstream_gateway_uncollected_usd6":
+            lost = int(sum(other.value for other in samples if "_unpayable_" in other.name))
+            text = f"{price(max(int(sample.value) - lost, 0))} are not collected yet"
+            lost_text = f"; {price(lost)} are owed by keys that cannot pay" if lost else ""
+            yield noted("sales", text + lost_text) if lost else good("sales", text)
+        elif sample.name == "rackstream_gateway_server_up":
+            server = f"the server at {sample.labels['host']}"
+            if sample.value:
+                yield good("models", f"{server} answers")
+            else:
+                yield bad("models", f"{server} is down", REMEDIES["servers"])
+
+
+def _backup(config: Config) -> Finding:
+    if not (note := config.data / BACKUP_FILE).exists():
+        return bad("backup", "there is none", "`rackstream backup`")
+    at, _, path = note.read_text(encoding="utf-8", errors="replace").partition(" ")
+    if not at.isdecimal():
+        return bad("backup", f"{note} is damaged", "`rackstream backup`")
+    text = f"{path}, of {utc(int(at))}"
+    if any(
+        keystore.stat().st_mtime > note.stat().st_mtime for keystore in config.keys.glob("*.json")
+    ):
+        return bad("backup", f"{text}, lacks a newer key", "`rackstream backup`")
+    if time.time() - int(at) > _BACKUP_DAYS * SECONDS_A_DAY:
+        return bad("backup", f"{text}, is older than {_BACKUP_DAYS} days", "`rackstream backup`")
+    if not os.path.exists(path):  # noqa: PTH110
+        return unchecked("backup", f"{text}, is no longer there: was it moved?")
+    return good("backup", text)

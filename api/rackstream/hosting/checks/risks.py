@@ -1,0 +1,39 @@
+"""Warns of settings that are risky with real money. These are remarks, and never failures."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.chain.platform import Platform
+from rackstream.errors import RackstreamError
+from rackstream.features.platform.reader import SINGLE_ADMIN_RISK, RoleReader
+from rackstream.hosting import programs
+from rackstream.hosting.config import Config
+from rackstream.service.preflight.findings import Finding, noted, unchecked
+from rackstream.types import DISPUTE_WINDOW_SECONDS
+
+NO_LOCKS: Final = (
+    "the gateway asks for no locks, so each new address can use its credit and never pay. Set"
+    " lockAboveUsd6 in [gateway], or lower creditUsd6"
+)
+_SHORT_WINDOW: Final = (
+    "if the chain stops for an hour, false figures can become final. The oracle admin can allow"
+    " six hours for disputes: `rackstream dispute set-window 21600`"
+)
+
+
+async def check_risks(config: Config, platform: Platform) -> list[Finding]:
+    if platform.deployment.is_test_money:
+        return []
+    found = []
+    has_locks = programs.setting_of(config, "gateway", "lock_above_usd6") != "0"
+    if "gateway" in config.services and not has_locks:
+        found.append(noted("locks", NO_LOCKS))
+    try:
+        if await RoleReader(platform).has_single_key_admin(await platform.client.block()):
+            found.append(noted("admin", SINGLE_ADMIN_RISK))
+        if await platform.oracle.dispute_window_seconds() <= DISPUTE_WINDOW_SECONDS:
+            found.append(noted("disputes", _SHORT_WINDOW))
+    except (RackstreamError, OSError) as error:
+        found.append(unchecked("admin", f"is not checked: {error}"))
+    return found

@@ -1,0 +1,1 @@
+"""Sends notices and a machine's problems to people, by mail, chat or webhook."""

@@ -1,0 +1,125 @@
+"""A duty appears for its office, and its own command ends it."""
+
+import pytest
+from ape import chain
+
+from rackstream.chain.roles import TRUSTEE, over
+from tests.support import raising
+from tests.support.inboxes import Webhook
+from tests.support.owners import days_later, deployment, get, life, owned  # noqa: F401
+from tests.support.scenario import SHARE, current_epoch, default_spec
+
+# ruff: noqa: F811
+
+pytestmark = pytest.mark.usefixtures("owned")
+
+DOCUMENT = b"\x11" * 32
+
+
+@pytest.fixture
+def duties(terminal):
+    def read(account, cluster_id=1):
+        found = terminal.json(f"portfolio notices {account}")["notices"]
+        own = [notice for notice in found if notice["clusterId"] == cluster_id]
+        return {notice["kind"]: notice for notice in own if notice["kind"].endswith("-due")}
+
+    return read
+
+
+@pytest.fixture
+def fulfil(terminal, duties):
+    def run(account, kind, cluster_id=1):
+        terminal.ok(
+            duties(account, cluster_id)[kind]["command"].removeprefix("rackstream"), account
+        )
+        assert kind not in duties(account, cluster_id)
+
+    return run
+
+
+@pytest.fixture
+def asked(terminal, issuer, operator):
+    terminal.ok(f"consent request 1 --dismiss-operator {operator}", issuer)
+
+
+def test_duties__sound_cluster__are_none(duties, trustee, issuer, registrar, transfer_agent):
+    assert not any(map(duties, (trustee, issuer, registrar, transfer_agent)))
+
+
+def test_duties__from_registration_to_going_live__pass_from_office_to_office(
+    duties, fulfil, life, issuer, registrar, trustee, newcomer, transfer_agent, holder
+):
+    def waiting():
+        return [list(duties(office, 2)) for office in (issuer, registrar, trustee, newcomer)]
+
+    vehicle, _, share = raising.found_cluster(life, issuer, "Second")
+    raised = raising.Raise(life, life.system.offering, vehicle, 2, share, issuer, newcomer)
+    assert waiting() == [["terms-due"], [], [], []]
+    terms = raising.terms(newcomer)
+    vehicle.constitute(2, [], raising.charter(life.operator, transfer_agent), terms, sender=issuer)
+    assert waiting() == [[], ["opening-due"], [], []]
+    life.system.registry.openFunding(2, sender=registrar)
+    raised.subscribe(holder, 1_500)
+    raised.close()
+    raised.allot([holder])
+    fulfil(newcomer, "payment-due", 2)
+    assert waiting() == [["delivery-due"], [], ["gpus-due"], ["delivery-due"]]
+    vehicle.scheduleSpec(current_epoch() + 3, default_spec(), sender=trustee)
+    assert duties(trustee, 2) == {}
+    chain.mine(timestamp=terms["deliverBy"] - 2 * raising.DAY)
+    fulfil(trustee, "go-live-due", 2)
+    assert "A dispute can delay" in duties(newcomer, 2)["acceptance-due"]["text"]
+
+
+@pytest.mark.usefixtures("asked")
+def test_duties__sponsor_proposes_a_change__trustee_approves_and_executes(
+    duties, fulfil, get, issuer, trustee
+):
+    assert duties(issuer) == {}
+    command = duties(trustee)["consent-due"]["command"]
+    for answer in get(*(f"/portfolio/{trustee}{end}" for end in ("", "/notices.atom"))):
+        assert command in answer.text
+    fulfil(trustee, "consent-due")
+    days_later(14)
+    fulfil(trustee, "execution-due")
+
+
+def test_duties__freeze_and_order__wait_for_trustee_then_transfer_agent(
+    fulfil, life, trustee, transfer_agent, holder, other_holder
+):
+    court = life.system.enforcement
+    court.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
+    court.proposeForcedTransfer(1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent)
+    fulfil(trustee, "freeze-due")
+    fulfil(trustee, "order-due")
+    days_later(30)
+    fulfil(transfer_agent, "order-due")
+
+
+def test_duties__trustee_is_gone_or_voted_out__the_registrar_appoints_one(
+    duties, fulfil, owned, life, accounts, registrar, trustee, customer
+):
+    life.system.authority.revokeRole(over(TRUSTEE, 1), trustee, sender=registrar)
+    assert "has no trustee" in duties(registrar)["trustee-due"]["text"]
+    life.system.authority.grantRole(over(TRUSTEE, 1), trustee, 0, sender=registrar)
+    governor = raising.instance("HolderGovernor", owned.raised.vehicle.governor())
+    itself = accounts.impersonate_account(governor.address)
+    itself.balance = 10**18
+    governor.requestTrustee(customer, DOCUMENT, sender=itself)
+    fulfil(registrar, "trustee-due")
+
+
+@pytest.mark.usefixtures("asked")
+def test_watch__run_by_cron__sends_a_duty_once_and_a_dead_node_too(terminal, trustee, tmp_path):
+    with Webhook() as hook, Webhook() as dead_node:
+        line = f"watch {trustee} --once --notify {hook.url} --state {tmp_path}/state"
+        hook.status = dead_node.status = 500
+        assert terminal.run(line).exit_code == 1
+        hook.status = 200
+        terminal.ok(line)
+        assert terminal.run(f"{line} --rpc-url {dead_node.http_url}/k3y").exit_code == 1
+        terminal.ok(line)
+
+    assert hook.titles == ["Cluster 1: Your consent is asked", "The chain cannot be read"]
+    assert "rackstream consent approve 1 0x" in hook.messages[0]["message"]
+    assert "k3y" not in str(hook.messages)

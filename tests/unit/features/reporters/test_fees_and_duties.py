@@ -1,0 +1,90 @@
+"""What reporters earn, and what their disputes and bonds ask of the platform's offices."""
+
+from datetime import UTC, datetime
+
+from ape import chain
+
+from rackstream.features.reporters import bonds
+from tests.support.reporters import key_of, signed
+
+
+def notices(terminal, account):
+    found = terminal.json(f"portfolio notices {account}")["notices"]
+    return {notice["kind"]: notice for notice in found}
+
+
+def forfeit_bond(court, operator):
+    reports = (court.report(court.figures(busy=busy), court.first_epoch) for busy in (1, 2))
+    evidence = [signed(report, key_of(operator.address)) for report in reports]
+    court.system.reporter_registry.proveEquivocation(*evidence, 0, 0, sender=court.challenger)
+
+
+def test_statement__a_blamed_hour_a_pending_one_and_a_lost_bond__pays_the_rest(court, terminal):
+    cheat, *honest = court.operators.accounts
+    court.post(court.figures())
+    wrong = court.post(court.figures(), number=1)
+    terminal.ok(f"dispute open {wrong} --statement no", court.challenger)
+    terminal.ok(f"dispute rule {wrong} --figures energyWh=1 --blame", court.arbiter)
+    forfeit_bond(court, cheat)
+    court.post(court.figures(), number=2)
+    chain.mine(timestamp=chain.pending_timestamp + 3_600)
+    court.system.oracle.finalize(1, 9, sender=court.challenger)
+    last = court.post(court.figures(), number=3)
+    # The four hours can lie in two months.
+    times = (
+        datetime.fromtimestamp(epoch * 3_600, UTC) for epoch in (court.first_epoch, last.epoch)
+    )
+    lines = {f"reporter statement --rate 0.333333 --month {time:%Y-%m}" for time in times}
+
+    found = [terminal.json(line) for line in lines]
+
+    fees = [fee for month in found for fee in month["fees"]]
+    paid = [
+        sum(int(fee["amountUsd6"]) for fee in fees if fee["operator"] == account.address)
+        for account in (cheat, *honest)
+    ]
+    assert paid == [333_333, 666_666, 666_666]
+    hours = [sum(month[f"{kind}Hours"] for month in found) for kind in ("blamed", "pending")]
+    assert hours == [1, 1]
+    chain.mine(timestamp=chain.pending_timestamp + 3_600)
+    court.system.oracle.finalize(1, 9, sender=court.challenger)
+    assert [terminal.json(f"{line} --block {found[0]['block']}") for line in lines] == found
+    assert "Total: $0.00" in terminal.ok("reporter statement --rate 1 --month 2020-02")
+
+
+def test_notices__dispute_is_open__ask_the_arbiter_until_it_rules(court, terminal):
+    subject = court.post(court.figures())
+    terminal.ok(f"dispute open {subject} --statement no", court.challenger)
+
+    duty = notices(terminal, court.arbiter)["ruling-due"]
+
+    (listed,) = terminal.json("dispute list")
+    assert duty["deadline"] == listed["deadlineAt"] == court.clerk.dispute(subject).deadline_at
+    terminal.ok(duty["command"].removeprefix("rackstream") + " --stand", court.arbiter)
+    assert notices(terminal, court.arbiter) == {}
+    assert terminal.json("dispute list") == []
+
+
+def test_notices__bond_is_lost__tell_holders_and_the_oracle_admin(
+    court, terminal, holder, customer, oracle_admin
+):
+    assert court.system.reporter_registry.MINIMUM_BOND_USD6() == bonds.MINIMUM_BOND_USD6
+    assert court.system.disputes.PENALTY_USD6() == bonds.PENALTY_USD6
+    assert notices(terminal, oracle_admin) == {}
+
+    forfeit_bond(court, customer)
+
+    assert "1 of the 3 reporters" in notices(terminal, holder)["unbonded"]["text"]
+    command = notices(terminal, oracle_admin)["reporters-due"]["command"]
+    terminal.ok(command.removeprefix("rackstream"), oracle_admin)
+    assert notices(terminal, oracle_admin) == {}
+
+
+def test_notices__dead_gpus_are_reported__warn_before_the_hour_is_final(court, terminal, holder):
+    dead = court.figures(available=0, busy=0, billable=0)
+    court.post(dead)
+    first = notices(terminal, holder)["outage"]
+    court.post(dead, number=1)
+    assert notices(terminal, holder)["outage"]["id"] == first["id"]
+    court.post(court.figures(), number=2)
+    assert "outage" not in notices(terminal, holder)

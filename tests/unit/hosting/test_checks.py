@@ -1,0 +1,175 @@
+"""Each line of `status` changes when its subject breaks. tests/chaos breaks running services."""
+
+import asyncio
+import json
+from dataclasses import replace
+
+import pytest
+
+from rackstream.chain.deployments import Deployment
+from rackstream.concurrency import cancel
+from rackstream.errors import InvalidInput
+from rackstream.hosting import config, status
+from rackstream.hosting.alarms import Alarms, check_messages
+from rackstream.hosting.checks import chain, duties, machine, risks
+from rackstream.service.preflight.findings import bad, good
+from tests.support.inboxes import Webhook
+from tests.support.oracle import Figures
+from tests.support.recorded import record, records  # noqa: F401
+from tests.unit.features.reporters.conftest import clerk, court  # noqa: F401
+
+# ruff: noqa: F811
+
+
+def marks(findings):
+    return {finding.subject: finding.verdict.value for finding in findings}
+
+
+def only(file, name, server, **settings):
+    """The set-up with one service, for which `server` answers."""
+    return replace(file, services={name: {"port": str(server.server_port), **settings}})
+
+
+def on_chain(check, file):
+    async def examine():
+        platform = status.platform_of(file)
+        try:
+            return await check(file, platform)
+        finally:
+            await platform.client.close()
+
+    return asyncio.run(examine())
+
+
+@pytest.fixture
+def file(path, court):
+    """A machine that operates the court's cluster."""
+    path.with_name("var").mkdir(exist_ok=True)
+    return replace(config.read(path), platform=str(court.clerk.directory), weekly_cap_wei=None)
+
+
+@pytest.mark.parametrize(
+    ("change", "mark"),
+    [
+        ({}, "✓"),
+        ({"missing": ["GPU GPU-a gave no reading"]}, "✗"),
+        ({"gpus": 0}, "✗"),
+        ({"faulty": ["GPU-a"]}, "✗"),
+        ({"unproven": ["GPU-a has not signed"]}, "✗"),
+        ({"gpus": 2, "missing": ["GPU GPU-b is not registered for this agent"]}, "–"),
+        ({"failures": ["no driver"]}, "?"),
+    ],
+)
+def test_gpus__each_answer_of_the_agent__has_its_mark(file, change, mark, monkeypatch):
+    (gpu,) = file.gpus
+    monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
+    answer = {"isReady": True, "agent": gpu.agent, "gpus": 1}
+    answer |= {"failures": [], "missing": [], "unproven": [], **change}
+    with Webhook(lambda: json.dumps(answer)) as agent:
+        assert marks(asyncio.run(machine.check_machine(only(file, "agent", agent))))["gpus"] == mark
+
+
+def test_services__another_program_answers__are_bad(file):
+    with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
+        file = replace(only(file, "web", web), public_urls={"web": proxy.http_url})
+        assert marks(asyncio.run(machine.check_machine(file)))["public"] == "✗"
+        web.page = lambda: '{"detail": "Internal error"}'
+        assert marks(asyncio.run(machine.check_machine(file)))["web"] == "✗"
+
+
+def test_backup__is_gone_or_its_note_is_damaged__loses_its_tick(file):
+    def mark():
+        return marks(asyncio.run(machine.check_machine(replace(file, services={}))))["backup"]
+
+    note = file.data / machine.BACKUP_FILE
+    note.write_text(f"4000000000 {file.manifest}")
+    assert mark() == "✓"
+    file.manifest.unlink()
+    assert mark() == "?"
+    note.write_text("")
+    assert mark() == "✗"
+
+
+@pytest.mark.parametrize("window", [0, 3_600])
+def test_uptime__good_dead_and_good_hours__is_good_bad_and_a_remark(
+    file, court, oracle_admin, window
+):
+    court.system.oracle.setDisputeWindow(window, sender=oracle_admin)
+    found = []
+    for number, hour in enumerate(
+        [Figures(1), Figures(1, available=0, busy=0, billable=0), Figures(1)]
+    ):
+        court.post(hour, number=number)
+        court.system.oracle.finalize(1, 9, sender=oracle_admin)
+        found.append(marks(on_chain(chain.check_chain, file))["uptime"])
+    assert found == ["✓", "✗", "–"]
+
+
+def test_chain__node_is_down__leaves_the_rest_unchecked(file):
+    with Webhook() as node:
+        node.status = 500
+        file = replace(file, rpc_url=node.http_url, services={})
+        found = marks(asyncio.run(status.examine(file)))
+    assert found["node"] == "✗"
+    assert {found[subject] for subject in ("report", "uptime", "gas", "income", "duties")} == {"?"}
+
+
+def test_reporters__they_and_the_founder_are_down__are_bad(file, court, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(file.data))
+    with Webhook() as dead:
+        dead.status = 502
+        file = replace(file, platform=f"{dead.http_url}/platform.json", reporters=(dead.http_url,))
+        found = court.clerk.read(lambda platform: chain.check_chain(file, platform))
+    assert {finding.subject for finding in found if finding.remedy} == {"reporters", "platform"}
+
+
+def test_risks__real_money__are_remarks(file, monkeypatch):
+    file = replace(file, services={"gateway": {}})
+    assert on_chain(risks.check_risks, file) == []
+    monkeypatch.setattr(Deployment, "is_test_money", False)
+    assert marks(on_chain(risks.check_risks, file)) == dict.fromkeys(
+        ("locks", "admin", "disputes"), "–"
+    )
+    locking = replace(file, services={"gateway": {"lock_above_usd6": "1"}})
+    assert "locks" not in marks(on_chain(risks.check_risks, locking))
+
+
+def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_the_heartbeat(file):
+    async def until(condition):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+
+    async def serve(file, platform):
+        alarms = Alarms(file, print)
+        alarms.report("chain", [])
+        alarms.report("machine", [bad("disk", "is full", "free it")], grace_seconds=0)
+        tasks = [asyncio.create_task(loop) for loop in (alarms.watch(platform), alarms.deliver())]
+        await until(lambda: len(hook.messages) == 2 and admissions.visits > 2)
+        assert hook.visits == 0
+        alarms.report("machine", [good("disk", "has room")])
+        await until(lambda: hook.visits)
+        await cancel(*tasks)
+        for code, mark in ((500, "✗"), (200, "–")):
+            hook.status = code
+            await alarms.report_exit("the gateway keeps dying")
+            assert check_messages(file).verdict.value == mark
+
+    with Webhook() as hook, Webhook(lambda: '[{"createdAt": 5}]') as admissions:
+        section = f'[notify]\nurls = ["{hook.url}"]\nheartbeat = "{hook.http_url}"\nintervalS = 1'
+        file.path.write_text(file.path.read_text() + section)
+        (file.data / "admissions.token").write_text("token")
+        file = replace(only(file, "admissions", admissions), notify=config.read(file.path).notify)
+        on_chain(serve, file)
+        assert "Decide 1 application." in str(on_chain(duties.check_duties, file))
+
+    assert hook.titles == ["Problem: disk", "New applications", "Problem: serve"]
+
+
+@pytest.mark.parametrize(
+    "line", ['urls = "json://s3cret"', 'urls = ["s3cret"]', 'heartbeat = "s3cret"', "url = 1", ""]
+)
+def test_read__wrong_notify_section__is_refused_without_its_secret(path, line):
+    path.write_text(f"{path.read_text()}\n[notify]\n{line}\n")
+    with pytest.raises(InvalidInput) as refusal:
+        config.read(path)
+    assert "s3cret" not in str(refusal.value)
