@@ -14,7 +14,6 @@ from statistics import mean, median
 
 import httpx
 import pytest
-from rich.console import Console
 
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.dev.localnet.dev_accounts import Account
@@ -138,8 +137,8 @@ def test_routing__conversations__published(servers, shops, tmp_path):
         router.stop()
     hits = runs[OURS].total("cached") / runs[PEER].total("cached")
     busiest = max(map(runs[OURS].busiest, ("requests", "busy_ms")))
-    _publish(
-        "routing",
+    tables.publish(
+        "fleet-routing",
         Table(
             f"{len(sizes):,} requests of {trace.name}",
             ["router", "prompt tokens cached", "most requests / mean", "most work / mean"],
@@ -174,8 +173,8 @@ def test_faults__one_server_killed_and_one_frozen__published(servers, shops):
     billed = sum(int(receipt["chargeUsd6"]) for receipt in receipts)
     spent = sum(int(customer.channel()["spentUsd6"]) for customer in shop.customers)
     slowest = max(outcome.seconds for outcome in whole)
-    _publish(
-        "faults",
+    tables.publish(
+        "fleet-faults",
         Table(
             "One server killed, one frozen",
             ["whole answers", "the slowest, s", "streams cut off"],
@@ -209,8 +208,8 @@ def test_speed__short_paid_requests__published(shops, durable_postgres):
         name: median(run.cpu_ms["gateway"] for run in runs[1:]) for name, runs in rounds.items()
     }
     ratio = rates[OURS] / rates[BASELINE]
-    _publish(
-        "speed",
+    tables.publish(
+        "fleet-speed",
         Table(
             "Short paid requests",
             ["gateway", "requests a second", "CPU time for each, ms"],
@@ -218,10 +217,3 @@ def test_speed__short_paid_requests__published(shops, durable_postgres):
         ),
         Aim("requests a second: at least 95 % of the baseline's", ratio >= 0.95, f"{ratio:.1%}"),
     )
-
-
-def _publish(part: str, table: Table, *aims: Aim) -> None:
-    both = table, tables.aims(aims)
-    Console(width=tables.WIDTH).print("", *(table.rich() for table in both))
-    text = "\n\n".join(table.markdown() for table in both)
-    (tables.FOLDER / f"fleet-{part}.md").write_text(text + "\n")

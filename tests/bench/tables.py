@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from rich.console import Console
 from rich.table import Table as RichTable
 
 FOLDER = Path(__file__).resolve().parents[2] / "out" / "bench"
@@ -53,3 +54,11 @@ def aims(found: Iterable[Aim]) -> Table:
         ["aim", "", "found"],
         [[aim.words, "met" if aim.is_met else "NOT MET", aim.found] for aim in found],
     )
+
+
+def publish(name: str, table: Table, *found: Aim) -> None:
+    """Print a table with its aims, and write both to `FOLDER`."""
+    both = table, aims(found)
+    Console(width=WIDTH).print("", *(table.rich() for table in both))
+    FOLDER.mkdir(parents=True, exist_ok=True)
+    (FOLDER / f"{name}.md").write_text("\n\n".join(table.markdown() for table in both) + "\n")
