@@ -46,6 +46,8 @@ async def serving_health(
                 "isReady": not failures,
                 "agent": agent,
                 "failures": failures,
+                "gpus": len(sampler.source.names()),
+                "faulty": sorted(map(sampler.source.name_of, sampler.faulty)),
                 "missing": [redacted(text) for text in sampler.missing],
                 "unproven": [redacted(alert) for alert in unproven()],
                 "undelivered": {host_of(url): outbox.undelivered(url) for url in reporters},

@@ -26,8 +26,9 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at_ms
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch, sign_batch
+from rackstream.domain.telemetry.xids import is_draining
 from rackstream.errors import SourceUnavailable, Unavailable
-from rackstream.types import ClusterId
+from rackstream.types import ClusterId, GpuId
 
 _log = structlog.get_logger(__name__)
 
@@ -88,6 +89,8 @@ class Sampler:
         """The reason why the sampler cannot collect or store samples now; None if it works."""
         self.missing: tuple[str, ...] = ()
         """Messages about GPUs that have no samples because they are unreadable or unregistered."""
+        self.faulty: set[GpuId] = set()
+        """The GPUs that count as down because of a fault in their newest sample."""
 
     async def run(self) -> None:
         """Sample until cancelled. Temporary errors are logged and retried.
@@ -203,6 +206,11 @@ class Sampler:
         self._through_ms = collected.through_ms
         left_out = self.unregistered_gpus.left_out
         self._pending.extend(sample for sample in collected.samples if sample.gpu not in left_out)
+        for sample in collected.samples:
+            if is_draining(sample.xid) and sample.gpu not in left_out:
+                self.faulty.add(sample.gpu)
+            else:
+                self.faulty.discard(sample.gpu)
         if self._pending and self._waiting_since is None:
             self._waiting_since = time.monotonic()
         names = sorted(map(self.source.name_of, left_out))

@@ -265,7 +265,7 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
 @_file_option
 @json_option
 def status(path: Path, is_json: bool) -> None:
-    """Show this machine's services, node, gas, reports, sales, disk and backup.
+    """Show this machine's services, GPUs, URLs, node, gas, reports, duties, disk and backup.
 
     Each problem comes with its remedy. Exits with status 1 if there is a problem. For the
     contracts, see `rackstream platform status`.
@@ -277,7 +277,15 @@ def status(path: Path, is_json: bool) -> None:
 
     findings = asyncio.run(status.examine(config.read(path)))
     is_well = not any(finding.remedy for finding in findings)
-    checks = [{"subject": row.subject, "text": row.text, "remedy": row.remedy} for row in findings]
+    checks = [
+        {
+            "subject": row.subject,
+            "text": row.text,
+            "remedy": row.remedy,
+            "result": row.verdict.name.lower(),
+        }
+        for row in findings
+    ]
     document = json.dumps({"isWell": is_well, "checks": checks}, indent=2)
     click.echo(document if is_json else "\n".join(map(str, findings)))
     sys.exit(0 if is_well else 1)

@@ -33,6 +33,7 @@ from rackstream.features.platform.joining import join
 from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
+from rackstream.hosting.checks.risks import NO_LOCKS
 from rackstream.hosting.config import OWN_PLATFORM, SERVICES
 from rackstream.hosting.growth import NODE_ACCOUNT, NODE_STEPS
 from rackstream.hosting.hardware import Hardware
@@ -158,6 +159,8 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     say(f"Wrote {written} and keys/.")
     for server in servers:
         say(f"{server.software} serves {', '.join(model.name for model in server.models)}.")
+    if servers and not (answers.is_own or chain.deployment.is_test_money):
+        say(f"warning: {NO_LOCKS}.")
     say(f"Other commands now use this chain and account: the profile {profile}.")
     registers = found is not None and answers.cluster_id is None
     by_purpose = gas.needed_gas(services, deploys=answers.is_own, registers=registers).items()

@@ -113,6 +113,15 @@ async def test_step__within_an_epoch__waits_for_more(outbox):
     assert stored(outbox) == []
 
 
+async def test_step__gpu_falls_off_the_bus_and_returns__is_faulty_meanwhile(outbox):
+    fallen = Collected([Sample(GPUS[0], 5, 0, 0, 5, 79)], 5)
+    sampler = sampler_of(outbox, ScriptedSource(fallen, taken(10)))
+    await sampler.step()
+    assert sampler.faulty == {GPUS[0]}
+    await sampler.step()
+    assert not sampler.faulty
+
+
 async def test_step__epoch_over__stores_it_with_its_watermark(outbox):
     source = ScriptedSource(taken(5), taken(10), taken(20, through_ms=HOUR_MS))
     await steps(sampler_of(outbox, source), 3)

@@ -3,16 +3,18 @@
 import asyncio
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from rackstream.chain.deployments import Deployment
 from rackstream.concurrency import cancel
 from rackstream.errors import InvalidInput
-from rackstream.hosting import config, status
+from rackstream.hosting import config, scaffold, status
 from rackstream.hosting.alarms import Alarms, check_messages
 from rackstream.hosting.checks import chain, duties, machine, risks
 from rackstream.service.preflight.findings import bad, good
+from tests.support.hosting import run
 from tests.support.inboxes import Webhook
 from tests.support.oracle import Figures
 from tests.support.recorded import record, records  # noqa: F401
@@ -132,6 +134,19 @@ def test_risks__real_money__are_remarks(file, monkeypatch):
     )
     locking = replace(file, services={"gateway": {"lock_above_usd6": "1"}})
     assert "locks" not in marks(on_chain(risks.check_risks, locking))
+
+
+def test_init__sells_for_real_money__warns_of_missing_locks(file, tmp_path, monkeypatch):
+    monkeypatch.setattr(Deployment, "is_test_money", False)
+    server = SimpleNamespace(
+        url="http://127.0.0.1:1", software="x", models=[SimpleNamespace(name="m")]
+    )
+    monkeypatch.setattr(scaffold, "discover", lambda *_: server)
+    (tmp_path / "other").mkdir()
+    monkeypatch.chdir(tmp_path / "other")
+    joining = f"--rpc-url {file.rpc_url} --platform {file.platform} --reporter {server.url}"
+
+    assert "lockAboveUsd6" in run(f"init {joining} --model-server {server.url}").output
 
 
 def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_the_heartbeat(file):
