@@ -88,5 +88,5 @@ if __name__ == "__main__":
     providers.MAX_HEAD_AGE_SECONDS = 10**10
     providers.LAG_PAUSES = (0.005,) * 30
     signer.RESEND_SECONDS = 0.5
-    signer.MINING_SECONDS = 3
+    signer.MINING_SECONDS = 20
     sys.exit(main())

@@ -41,6 +41,8 @@ _WORD_CHARS: Final = 60
 """Cells with more characters than this are treated as free text."""
 
 _KEPT_CHARS: Final = 200
+_RECONCILED: Final = ("kind", "direction", "debit", "balance")
+"""These columns are read, but what they say about paid rows is shown as for unread ones."""
 
 
 @dataclass
@@ -97,7 +99,7 @@ def entries(
     affect the result. Raises TableRefused."""
     unknown = rows.other_columns()
     headings = _headings(rows)
-    read = {rows.place(key).index for key in used if key not in ("kind", "direction", "balance")}
+    read = {rows.place(key).index for key in used if key not in _RECONCILED}
     conditions = _by_column(choices.conditions, headings)
     for row, values in rows:
         cells = dict(zip(keys, map(plain_text, values), strict=True))

@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
+from functools import lru_cache
 from typing import Final
 from unicodedata import normalize
 
@@ -262,6 +263,7 @@ def format_of(header: Sequence[str]) -> Format:
     return ANY_TABLE
 
 
+@lru_cache(maxsize=1_024)
 def words(text: str) -> str:
     """Normalise a cell to lower-case ASCII letters and digits, with single spaces between words."""
     plain = normalize("NFC", text).encode("ascii", "ignore").decode()

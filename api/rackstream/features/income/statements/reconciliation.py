@@ -30,7 +30,9 @@ _DATE: Final = re.compile(r"(\d{1,4}[-/.]\d\d?[-/.]\d{1,4}|\d\d?:\d\d).*|\d{10}|
 _DECIMALS: Final = re.compile(r"\d[.,]\d")
 _NO_MONEY: Final = re.compile(r"\b(id|number|no|num|qty|quantity|zip|code|year|month|last4)$")
 _NET: Final = re.compile(r"(amount |total )?(net(to)?|payout)( ?(amount|total|payout|betrag|usd))*")
-_DEDUCTION: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|unpaid|amount due)\b")
+_DEDUCTION: Final = re.compile(
+    r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpaid|amount due)\b"
+)
 _DENIAL: Final = re.compile(
     r"(paid|captured|livemode)=(false|no|n|0)|pending=true|mode=test|category=expenses"
     r"|.*=(internal transfer|transfer between your .*accounts)"
@@ -113,6 +115,11 @@ class Reconciliation:
                 f" running balance, {self.layout.remedy('balance=-')}",
                 row=falling[0].row,
             )
+        debit = self.summary.columns.get("debit")
+        if balance.is_running and falling and debit and "amount" not in self.layout.columns:
+            credit = self.summary.columns["amount"]
+            remedy = self.layout.remedy(f"amount={debit},debit={credit}", f"amount={credit}")
+            raise TableRefused(f"{column} falls with each credit. To say which is income, {remedy}")
         compared = [row for row in self.paid if row in balance.changes]
         if different := [row for row in compared if balance.changes[row] != self.amounts[row]]:
             self.summary.warnings.append(
@@ -207,7 +214,7 @@ class Reconciliation:
 
     def _show_money(self, name: str) -> None:
         values = self.numbers[name]
-        is_balance = self.balance is not None and self.balance.name == name
+        is_balance = self.balance and self.balance.name == name and self.balance.is_running
         is_dated = all(_DATE.fullmatch(entry.unread[name]) for entry in self._paid_rows)
         usd6 = sum(abs(values.get(row, 0)) for row in self.paid)
         if not usd6 or is_balance or is_dated or _NO_MONEY.search(words(name)):

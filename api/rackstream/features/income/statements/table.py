@@ -176,6 +176,9 @@ class TableReader:
         """Parse each unread column that holds only amounts, with their signs, by row number."""
         numbers = {}
         for name in found[0].unread if found else ():
+            texts = {entry.unread[name] for entry in found}
+            if not all(is_placeholder(text) or re.search(r"\d", text) for text in texts):
+                continue
             filled = (entry for entry in found if not is_placeholder(entry.unread[name]))
             cells = {entry.row: without_sign(entry.unread[name]) for entry in filled}
             with suppress(InvalidInput):
