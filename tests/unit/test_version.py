@@ -1,5 +1,6 @@
 """Two commits never have the same version, however their sources arrive."""
 
+import re
 import runpy
 import shutil
 import subprocess
@@ -33,7 +34,9 @@ def clone(tmp_path):
     """A repository with one commit and no tags."""
     folder = tmp_path / "clone"
     (folder / MODULE).parent.mkdir(parents=True)
-    shutil.copy(ROOT / MODULE, folder / MODULE)
+    # In a downloaded archive, git has already filled the placeholder in.
+    source = re.sub(r'"\d+ [0-9a-f]{40}"', '"$Format:%ct %H$"', (ROOT / MODULE).read_text())
+    (folder / MODULE).write_text(source)
     shutil.copy(ROOT / ".gitattributes", folder)
     require(shutil.which("git"), "git is not installed")
     git(folder, "init", "--quiet")
