@@ -98,6 +98,19 @@ check: $(READY) ## Formatters, linters, types, slither, architecture rules
 docs: $(READY) ## Write docs/reference from the code; `make check` fails while it is stale
 	@$(BIN)/python -m scripts._toolchain.reference
 
+SITE := scripts/_toolchain/site
+
+.toolchain/site/installed: $(SITE)/requirements.lock $(SITE)/package-lock.json | $(RUNNABLE)
+	@$(BIN)/python -m venv --clear $(@D)
+	@$(@D)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
+	@cp .npmrc $(SITE)/package*.json $(@D) && cd $(@D) && npm ci --silent
+	@touch $@
+
+.PHONY: site
+site: .toolchain/site/installed ## Build the manual, with search and the library's reference, into out/site
+	@.toolchain/site/bin/python -m mkdocs build --config-file $(SITE)/mkdocs.yml
+	@echo "To read it: python3 -m http.server --bind 127.0.0.1 --directory out/site"
+
 .PHONY: gas
 gas: $(READY) ## Measure every operation's gas into tests/gas/ledger.json
 	@$(BIN)/python -m pytest -q tests/gas --update-ledger $(ARGS)
@@ -132,11 +145,12 @@ console: $(RUNNABLE) ## Open the investors' console on the profile's chain, a lo
 	else $(BIN)/ape console --network $(or $(NETWORK),ethereum:local:$(or $(RPC_URL),http://127.0.0.1:8545)) $(ARGS); fi
 
 .PHONY: lock
-lock: $(READY) ## Resolve the dependencies in pyproject.toml into requirements.lock, and those of the proofs
+lock: $(READY) ## Resolve the dependencies in pyproject.toml into requirements.lock, and those of the proofs and the site
 	@compile="uv pip compile --output-file requirements.lock --quiet --universal --python-version 3.11 \
 		--generate-hashes --no-emit-index-url --no-header --no-python-downloads" && \
 	$$compile pyproject.toml --all-extras --group dev && \
-	cd tests/symbolic && $$compile requirements.in
+	(cd tests/symbolic && $$compile requirements.in) && \
+	(cd $(SITE) && $$compile requirements.in)
 
 .PHONY: clean
 clean: ## Remove what commands made: caches, out/, var/ (the environment stays)

@@ -14,7 +14,7 @@ import click
 from ape.api import ProviderAPI
 
 import rackstream
-from rackstream.cli.legacy.platform import REHEARSAL, deploy_script
+from rackstream.cli.scripting import REHEARSAL, deploy_script
 
 
 @deploy_script  # --network, --account, --deployments, the stablecoin, and one flag for each role

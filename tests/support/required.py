@@ -18,5 +18,7 @@ def require(is_there, reason):
 def recorded(variable, name):
     """The file or folder that the environment variable names, or else `name` in DATA."""
     path = Path(os.environ.get(variable) or DATA / name)
+    if os.environ.get("RACKSTREAM_TEST_WITHOUT_RECORDINGS"):
+        pytest.skip("this machine has no recordings")
     require(path.exists(), f"{path} does not exist: set {variable}")
     return path
