@@ -46,10 +46,16 @@ def dollars(usd6: int, *, decimals: int = 2) -> str:
     return f"{sign}${whole:,}.{part:0{decimals}d}" if decimals else f"{sign}${whole:,}"
 
 
+def nearest_cent(usd6: int) -> int:
+    """Round to a whole cent. Half a cent rounds away from zero."""
+    rounded = (abs(usd6) + CENT // 2) // CENT * CENT
+    return rounded if usd6 > 0 else -rounded
+
+
 def cents(usd6: int) -> str:
     """Format dollars to the nearest cent. An amount below half a cent keeps all its digits."""
-    rounded = (abs(usd6) + CENT // 2) // CENT * CENT
-    return dollars(rounded if usd6 > 0 else -rounded) if rounded else price(usd6)
+    rounded = nearest_cent(usd6)
+    return dollars(rounded) if rounded else price(usd6)
 
 
 def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:

@@ -3,6 +3,7 @@
 import asyncio
 import html
 import io
+import random
 import re
 from datetime import UTC, datetime, timedelta
 
@@ -128,6 +129,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
             found = get(f"/v1/portfolio/{wallet.address}/positions")[0].json()
             total = {name: int(value or 0) for name, value in found["total"].items()}
             cash = coin.balanceOf(wallet) + int(found["claimableUsd6"]) - usd6
+            assert total["takenOutUsd6"] - total["paidUsd6"] == coin.balanceOf(wallet) - usd6
             assert total["gainUsd6"] == cash + total["bookUsd6"]
         return total["gainUsd6"]
 
@@ -171,6 +173,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     check_gains()
     assert loan_position()["bidUsd6"] == "0"
     assert "In default" in loan_position()["notes"][0]
+    assert "may never be paid" in get(f"/portfolio/{lender.address}")[0].text
 
     life.give_usd(lender, 300_000 * USD)
     given[lender] += 300_000 * USD
@@ -212,6 +215,38 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert coin.balanceOf(small) - before == waiting > 0
     assert notices_of(small).keys() == {"sold"}
     assert check_gains() == coin.balanceOf(lender) - given[lender] > 0
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_portfolio__random_history__adds_up_to_the_wallets_dollars(
+    owned, life, terminal, console, get, holder, other_holder, relayer, customer, seed
+):
+    chance = random.Random(seed)
+    coin = life.system.stablecoin
+    given = {holder: 110_000 * USD, other_holder: 11_000 * USD, relayer: 110_000 * USD}
+    for wallet in given:
+        life.give_usd(wallet, 10_000 * USD)
+
+    def trade(_):
+        seller, buyer = chance.sample([holder, other_holder], 2)
+        console["sell"](1, 3, seller, price=chance.randint(50, 150), hours=1, yes=True)
+        console["buy"](1, 3, buyer, yes=True)
+
+    actions = [
+        trade,
+        console["claim"],
+        lambda wallet: terminal.ok(f"loan repay 1 --amount {chance.randint(1, 999)}.337", wallet),
+        lambda _: owned.earn(customer, chance.randint(5_000 * USD, 30_000 * USD)),
+    ]
+    for action in chance.sample(actions * 2, 8):
+        action(chance.choice(list(given)))
+        days_later(chance.choice([1, 3, 40]))
+        answers = get(*(f"/v1/portfolio/{wallet.address}/positions" for wallet in given))
+        for (wallet, usd6), answer in zip(given.items(), answers, strict=True):
+            total = {name: int(value or 0) for name, value in answer.json()["total"].items()}
+            cash = coin.balanceOf(wallet) - usd6
+            assert total["takenOutUsd6"] - total["paidUsd6"] == cash
+            assert total["valueUsd6"] + cash == total["gainUsd6"]
 
 
 def test_examples__of_notices_and_positions__look_like_answers(owned, get, holder):

@@ -66,3 +66,17 @@ def test_income_sources__billed_time_says_nothing__unpaid_is_unknown_or_all():
     assert sources(Payment(NOW, "customer", 5)).unpaid_gpu_seconds is None
     assert sources(billable=3_600).unpaid_gpu_seconds == 720 * 3_600
     assert sources(billable=3_600, first=NOW - 719).unpaid_gpu_seconds == 0
+
+
+def test_income_sources__last_hours_rent_is_awaited__has_the_same_rate():
+    rents = [Payment(NOW - ago, "lessee", 100) for ago in (3, 2, 1, 0)]
+
+    rates = [sources(*rents[:paid], first=NOW - 4).customers_rate_usd6 for paid in (4, 3, 2)]
+
+    assert rates == [400, 400, 200]
+
+
+def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate():
+    collected = [Payment(NOW - ago, "user", 100, Source.INFERENCE) for ago in (2, 1, 0)]
+
+    assert sources(*collected, first=NOW - 2).customers_rate_usd6 == 200

@@ -36,6 +36,7 @@ class IncomeSources:
         covered_usd6: Outside income earned in the measured hours, no matter when it was paid.
         covered_gpu_seconds: Busy time in the hours in which outside income was earned.
         customers_usd6: What the cluster received from unrelated customers on chain.
+        customers_rate_usd6: Their payments per settled hour, multiplied by `hours`.
         excluded_usd6: Income from related parties, plus outside income above `outside_rate_usd6`.
         outside_rate_usd6: The latest outside income per hour, multiplied by `hours`.
     """
@@ -56,6 +57,7 @@ class IncomeSources:
     covered_usd6: int
     covered_gpu_seconds: int
     customers_usd6: int
+    customers_rate_usd6: int
     excluded_usd6: int
     outside_rate_usd6: int
 
@@ -141,11 +143,8 @@ def income_sources(
         unpaid_gpu_seconds=unpaid if is_known else None,
         covered_usd6=covered_usd6,
         covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
-        customers_usd6=sum(
-            paid.amount_usd6 - paid.fees_usd6
-            for paid in unrelated
-            if paid.source is not Source.OUTSIDE
-        ),
+        customers_usd6=_net([paid for paid in unrelated if paid.source is not Source.OUTSIDE]),
+        customers_rate_usd6=_rent_rate(unrelated, window) + _inference_rate(unrelated, window),
         excluded_usd6=related + max(outside - rate, 0),
         outside_rate_usd6=rate,
     )
@@ -162,6 +161,25 @@ def unrelated_payments(
 
     classified = (_classified(payment, officers) for payment in payments)
     return [paid for paid in classified if paid.period is not None or not is_related(paid)]
+
+
+def _rent_rate(payments: Sequence[Payment], window: range) -> int:
+    """An hour's rent arrives in the next hour. Until it has, that hour is like the others."""
+    rents = [paid for paid in payments if paid.source is Source.LEASES]
+    is_awaited = max((paid.epoch for paid in rents), default=None) == window.stop - 1
+    if is_awaited and len(window) > 1:
+        return _net(rents) * len(window) // (len(window) - 1)
+    return _net(rents)
+
+
+def _inference_rate(payments: Sequence[Payment], window: range) -> int:
+    """Inference is paid at once, so the current hour's is left out, unless there is no other."""
+    collected = [paid for paid in payments if paid.source is Source.INFERENCE]
+    return _net([paid for paid in collected if paid.epoch < window.stop] or collected)
+
+
+def _net(payments: Sequence[Payment]) -> int:
+    return sum(paid.amount_usd6 - paid.fees_usd6 for paid in payments)
 
 
 def _classified(payment: Payment, officers: Collection[Address]) -> Payment:

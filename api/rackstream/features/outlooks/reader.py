@@ -207,7 +207,7 @@ def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
     sold = income.hours * deal.terms.gpu_count * busy_bps
     rent, outside = (
         usd6 * BPS // sold // 100 * 100
-        for usd6 in (income.customers_usd6, income.outside_rate_usd6)
+        for usd6 in (income.customers_rate_usd6, income.outside_rate_usd6)
     )
     if income.measured_hours:
         span = deal.busy_wh - deal.idle_wh

@@ -68,6 +68,7 @@ class AccountReading:
         lent: The open share loans in which the account is the lender.
         sales: The state of each Auction contract at which the account has ever bid.
         proceeds_usd6: The account's part of each retired cluster's proceeds, claimed or not.
+        unclaimed_proceeds_usd6: What its own wallet has not claimed of them, frozen or not.
         entries: The account's ledger, oldest first.
         dues: The amounts that a claim would pay, excluding frozen money.
     """
@@ -81,6 +82,7 @@ class AccountReading:
     leases: Sequence[GpuLease]
     sales: Sequence[Sale]
     proceeds_usd6: Mapping[ClusterId, int]
+    unclaimed_proceeds_usd6: Mapping[ClusterId, int]
     entries: Sequence[ledger.LedgerEntry]
     dues: Sequence[Due]
 
@@ -130,11 +132,13 @@ class AccountReader:
             [*(key for key, _ in wallets), *(o.cluster_id for o in loans)]
         )
         proceeds, dues = dict[ClusterId, int](), list(_financing_dues(subscriptions, loans))
+        unclaimed: dict[ClusterId, int] = {}
         for cluster_id, wallet in sorted(wallets):
             if clusters[cluster_id].registered.status is ClusterStatus.RETIRED:
                 paid, claimable = await self._proceeds(block, cluster_id, wallet)
                 proceeds[cluster_id] = proceeds.get(cluster_id, 0) + paid + claimable
                 if wallet == owner:
+                    unclaimed[cluster_id] = claimable
                     dues.append(Due(DueKind.PROCEEDS, cluster_id, claimable))
                 elif claimable and (loan := pledged[wallet]).holder == owner:
                     surplus = max(loan.uncollected_usd6 - loan.debt_usd6, 0)
@@ -154,6 +158,7 @@ class AccountReader:
             leases,
             sales,
             proceeds,
+            unclaimed,
             entries,
             ready,
         )

@@ -23,10 +23,12 @@ _MAX_FOLLOWED: Final = 50
 """The most contracts for which `client.follow` is called. That call adds their events to the
 client's shared cache, which has limited room."""
 
+_ACCOUNT_FIELDS: Final = {"Transfer": "to", "Deposit": "owner", "Repaid": "payer"}
+
 _Events = tuple[DecodedEvent, ...]
 
 _Lenders = Groups[Address, Address, _Events]
-"""Maps each account to every loan in which it ever held vault shares, with its deposit events."""
+"""Maps each account to every loan that it held or repaid, with its events there."""
 
 _Bidders = Groups[Address, Address, None]
 """Maps each account to the Auction contracts in which it ever bid."""
@@ -36,8 +38,8 @@ _Bidders = Groups[Address, Address, None]
 class Investments:
     """The clusters to which an account subscribed, and the loan facilities to which it lent.
 
-    `events` are the account's subscriptions, withdrawals, refunds and deposits, each with its
-    cluster and Unix time. `auctioned` are the clusters for which the account has bid.
+    `events` are the account's subscriptions, withdrawals, refunds, deposits and repayments, each
+    with its cluster and Unix time. `auctioned` are the clusters for which the account has bid.
     """
 
     clusters: Sequence[ClusterId]
@@ -98,7 +100,7 @@ class InvestorBook:
         names = ["SharesSubscribed", "SubscriptionWithdrawn", "InvestorRefunded"]
         self._events = FollowedEvents(offering, names, start)
         self._subscribers = FollowedBook(self._events, _Subscribers(), self._subscribed)
-        self._transfers = _EventsOfMany(offering, Facility.ABI, ["Transfer", "Deposit"], start)
+        self._transfers = _EventsOfMany(offering, Facility.ABI, list(_ACCOUNT_FIELDS), start)
         self._lenders = FollowedBook(self._transfers, _Lenders(), _transferred)
         self._bids = _EventsOfMany(offering, Auction.ABI, ["BidPlaced"], start)
         self._bidders = FollowedBook(self._bids, _Bidders(), _bid)
@@ -118,8 +120,13 @@ class InvestorBook:
         ranked = sorted(lent, key=known.__getitem__)
         subscribed = subscribers.clusters.of(account)
         groups = [*subscribed.items(), *((known[it][0], lent[it]) for it in ranked)]
-        events = [(key, log, await self._events.time_of(log)) for key, own in groups for log in own]
-        loans = [(known[it][0], it) for it in ranked]
+        events = [
+            (cluster_id, event, await self._events.time_of(event))
+            for cluster_id, own in groups
+            for event in own
+            if event.name != "Transfer"
+        ]
+        loans = [(known[it][0], it) for it in ranked if _has_held(lent[it])]
         auctioned = sorted(self._bids.contracts[auction][0] for auction in bidders.of(account))
         return Investments(sorted(subscribed), loans, events, auctioned)
 
@@ -157,7 +164,12 @@ async def _bid(before: _Bidders, events: Sequence[DecodedEvent]) -> _Bidders:
 async def _transferred(before: _Lenders, events: Sequence[DecodedEvent]) -> _Lenders:
     lenders = _Lenders(before)
     for event in events:
-        is_deposit = event.name == "Deposit"
-        own = lenders.edit(event.fields["owner" if is_deposit else "to"])
-        own[event.log.address] = own.get(event.log.address, ()) + ((event,) if is_deposit else ())
+        own = lenders.edit(event.fields[_ACCOUNT_FIELDS[event.name]])
+        earlier = own.get(event.log.address, ())
+        if event.name != "Transfer" or not _has_held(earlier):
+            own[event.log.address] = (*earlier, event)
     return lenders
+
+
+def _has_held(events: _Events) -> bool:
+    return any(event.name == "Transfer" for event in events)

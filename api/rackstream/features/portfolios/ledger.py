@@ -20,6 +20,7 @@ class EntryKind(StrEnum):
     WITHDRAWAL = "withdrawal"
     REFUND = "refund"
     LOAN = "loan"
+    SUPPORT = "debt payment"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +58,14 @@ def collateral_entries(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEn
 def financing_entry(
     event: DecodedEvent, time: int, cluster_id: ClusterId, price_usd6: int
 ) -> LedgerEntry:
-    """Convert a subscription, withdrawal, refund or loan deposit event into a ledger entry."""
+    """Convert a subscription, withdrawal, refund, deposit or repayment into a ledger entry."""
     fields = event.fields
     shares = fields.get("shares", 0)
     match event.name:
         case "Deposit":
             change = EntryKind.LOAN, shares, -fields["assets"]
+        case "Repaid":
+            change = EntryKind.SUPPORT, 0, -fields["amountUsd6"]
         case "SharesSubscribed":
             change = EntryKind.SUBSCRIPTION, shares * UNIT, -shares * price_usd6
         case "SubscriptionWithdrawn":

@@ -1,9 +1,11 @@
 """The cost, worth and gain of each of an account's holdings. Amounts are in 10⁻⁶ dollars.
 
-    gain = worth + income + returned − paid
+    gain = worth + income + returned − paid = value + taken out − paid
 
-Income and returned money count even if they are unclaimed or still in a loan wallet. Network fees
-are not counted. Shares that were transferred rather than traded have no price on chain, so their
+Income and returned money count even if they are unclaimed or still in a loan wallet. Until they
+reach the account, they are part of the value. Network fees are not counted.
+
+Shares that were transferred rather than traded have no price on chain, so their
 gain is unknown. `known_gain_usd6` is the gain of the other shares.
 """
 
@@ -25,7 +27,7 @@ from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBo
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
 from rackstream.features.trades.messages import share_count
 from rackstream.features.trades.orders import Take, cost_of, units_of
-from rackstream.formatting import UNIT, dollars
+from rackstream.formatting import UNIT, dollars, nearest_cent
 from rackstream.types import Address, ClusterId
 
 _TRADES = (EntryKind.PURCHASE, EntryKind.SALE)
@@ -37,6 +39,20 @@ class PositionKind(StrEnum):
     LOAN = "loan to the cluster"
     LENT = "lent against shares"
     BORROWED = "borrowed against shares"
+    SUPPORT = "paid for the cluster's loan"
+
+
+class ShownSum(NamedTuple):
+    """A position's figures in whole cents, with the gain that they add up to."""
+
+    value_usd6: int
+    taken_out_usd6: int
+    paid_usd6: int
+    transferred_usd6: int
+
+    @property
+    def gain_usd6(self) -> int:
+        return self.value_usd6 + self.taken_out_usd6 - self.paid_usd6 - self.transferred_usd6
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +70,7 @@ class Position:
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
         transferred_usd6: The amount to subtract from the gain, to leave out transferred shares.
+        waiting_usd6: The income and returned money that has not reached the account yet.
     """
 
     kind: PositionKind
@@ -68,6 +85,25 @@ class Position:
     unbid_units: int = 0
     notes: Sequence[str] = ()
     transferred_usd6: int = 0
+    waiting_usd6: int = 0
+    is_in_default: bool = False
+
+    @property
+    def value_usd6(self) -> int:
+        return self.book_usd6 + self.waiting_usd6
+
+    @property
+    def taken_out_usd6(self) -> int:
+        return self.income_usd6 + self.returned_usd6 - self.waiting_usd6
+
+    @property
+    def shown(self) -> ShownSum:
+        return ShownSum(
+            value_usd6=nearest_cent(self.value_usd6),
+            taken_out_usd6=nearest_cent(self.taken_out_usd6),
+            paid_usd6=nearest_cent(self.paid_usd6),
+            transferred_usd6=nearest_cent(self.transferred_usd6),
+        )
 
     @property
     def known_gain_usd6(self) -> int:
@@ -103,7 +139,7 @@ def total_of(positions: Sequence[Position]) -> Position:
     names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
     sums = {
         name: sum(getattr(position, name) for position in positions)
-        for name in (*names, "transferred_usd6")
+        for name in (*names, "transferred_usd6", "waiting_usd6")
     }
     is_known = all(position.is_cost_known for position in positions)
     return Position(PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, **sums)
@@ -138,12 +174,16 @@ def value_shares(
     returned += account.proceeds_usd6.get(cluster_id, 0)
     bought = sum(max(trade.units, 0) for trade in trades)
     unexplained = units - sum(trade.units for trade in trades)
-    kind, on_order = PositionKind.SHARES, 0
+    waiting = sum(row.claimable.usd6 for row in rows) + sum(loan.uncollected_usd6 for loan in loans)
+    waiting += account.unclaimed_proceeds_usd6.get(cluster_id, 0)
+    kind = PositionKind.SHARES
+    on_order = 0
     for row in account.subscriptions:
         if row.reading.cluster_id == cluster_id:
             subscription = row.reading.subscription
             paid, on_order = paid + row.paid_usd6, _on_order_down(row)
             returned += subscription.refunded_usd6 + row.reading.refundable_usd6
+            waiting += row.reading.refundable_usd6
             bought += subscription.shares * UNIT
             unexplained -= subscription.shares * UNIT if subscription.is_allotted else 0
             kind = kind if subscription.is_allotted or units else PositionKind.SUBSCRIPTION
@@ -170,6 +210,7 @@ def value_shares(
         cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
         units=units,
         unbid_units=unbid,
+        waiting_usd6=waiting,
         notes=[text for applies, text in notes if applies],
     ).without_transfers(bought, unexplained)
 
@@ -225,9 +266,37 @@ def value_loans(
             f"In default: of the {dollars(owed)} owed, the hardware’s book value covers"
             f" {dollars(book)}, and the bids for it {dollars(bid)}."
         )
-    amounts = paid, received - interest, interest, book, bid
-    position = Position(PositionKind.LOAN, cluster_id, *amounts, notes=notes)
+    position = Position(
+        kind=PositionKind.LOAN,
+        cluster_id=cluster_id,
+        paid_usd6=paid,
+        returned_usd6=received - interest,
+        income_usd6=interest,
+        book_usd6=book,
+        bid_usd6=bid,
+        notes=notes,
+        waiting_usd6=sum(loan.claimable_usd6 for loan in loans),
+        is_in_default=bool(default and owed),
+    )
     return position.without_transfers(bought, transferred)
+
+
+def value_support(account: AccountReading) -> Iterator[Position]:
+    """Yield what the account paid of each cluster's debt, for example to end a default."""
+    paid = Counter[ClusterId]()
+    for entry in account.entries:
+        if entry.kind is EntryKind.SUPPORT:
+            paid[entry.cluster_id] -= entry.usd6
+    for cluster_id, usd6 in paid.items():
+        yield Position(
+            kind=PositionKind.SUPPORT,
+            cluster_id=cluster_id,
+            paid_usd6=usd6,
+            returned_usd6=0,
+            income_usd6=0,
+            book_usd6=0,
+            bid_usd6=0,
+        )
 
 
 def _debt_worth(loan: LoanPosition) -> int:
@@ -255,7 +324,7 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
         lent, principal, interest = map(
             sum, zip(*(_flows(loan, lender) for loan in own), strict=True)
         )
-        worth = 0
+        worth = waiting = 0
         for loan in (loan for loan in account.lent if loan.history.id.cluster_id == cluster_id):
             # Money that can be claimed counts as repaid. It pays the interest first.
             due = claimable.get(loan.history.id, 0)
@@ -263,9 +332,17 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
             interest += due_interest
             principal += due - due_interest
             worth += _debt_worth(loan) - due
+            waiting += due
         is_known = not any(entry.event.name == "Assigned" for loan in own for entry in loan.entries)
         position = Position(
-            PositionKind.LENT, ClusterId(cluster_id), lent, principal, interest, worth, worth
+            kind=PositionKind.LENT,
+            cluster_id=ClusterId(cluster_id),
+            paid_usd6=lent,
+            returned_usd6=principal,
+            income_usd6=interest,
+            book_usd6=worth,
+            bid_usd6=worth,
+            waiting_usd6=waiting,
         )
         if not is_known:
             notes, usd6 = (

@@ -192,6 +192,7 @@ class PortfolioReader:
             found.append(positions.value_loans(account, cluster.id, default, is_retired=is_retired))
         book = await self.accounts.share_loans.book(block)
         found += [*positions.value_borrowing(account), *positions.value_lending(account, book)]
+        found += positions.value_support(account)
         return sorted(found, key=lambda position: position.cluster_id)
 
     async def protections(

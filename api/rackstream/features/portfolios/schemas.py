@@ -26,7 +26,7 @@ from rackstream.schemas import (
 
 class PositionAmounts(Model):
     """The amounts of a position. Its gain is book value + income + returned − paid. Income counts
-    even if it is not claimed yet."""
+    even if it is not claimed yet. The gain is also value + taken out − paid."""
 
     paid_usd6: BigInteger
     returned_usd6: BigInteger = Field(
@@ -43,6 +43,8 @@ class PositionAmounts(Model):
     )
     known_gain_usd6: SignedInteger = Field(description="The gain without what was transferred.")
     bid_gain_usd6: SignedInteger | None = Field(description="Also null if `unbidUnits` is not 0.")
+    value_usd6: SignedInteger = Field(description="Book value, plus money that waits for a claim.")
+    taken_out_usd6: SignedInteger = Field(description="Income and returned money that was paid.")
 
 
 class ListedPosition(PositionAmounts):
@@ -50,6 +52,7 @@ class ListedPosition(PositionAmounts):
     cluster_id: int
     units: BigInteger
     notes: list[str]
+    is_in_default: bool
 
 
 class ListedEntry(Model):

@@ -20,7 +20,7 @@ def positions_table(positions: Sequence[Position]) -> Table:
 
     def cells(position: Position) -> list[str]:
         amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
-        gain = cents(position.known_gain_usd6)
+        gain = cents(position.shown.gain_usd6)
         if position.bid_gain_usd6 not in (None, position.gain_usd6):
             gain += f"\n[dim]{cents(position.bid_gain_usd6 or 0)} at the bid[/dim]"
         return [*map(cents, (*amounts, position.bid_usd6, position.book_usd6)), gain]
@@ -32,6 +32,13 @@ def positions_table(positions: Sequence[Position]) -> Table:
     if len(positions) > 1:
         table.add_section()
         table.add_row("all", "", *cells(total_of(positions)))
+    total = total_of(positions)
+    if total.is_cost_known:
+        shown = total.shown
+        table.caption = (
+            f"value {cents(shown.value_usd6)} + taken out {cents(shown.taken_out_usd6)}"
+            f" − paid in {cents(shown.paid_usd6)} = gain {cents(shown.gain_usd6)}"
+        )
     return table
 
 

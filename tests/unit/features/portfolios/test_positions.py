@@ -48,6 +48,8 @@ def _check_gain(console, place, wallet):
         pledged_income + place.coin.balanceOf(wallet) + view["valuation"]["claimableUsd6"] - FUNDS
     )
     assert view["total"]["gainUsd6"] == cash + view["total"]["bookUsd6"]
+    spent = view["total"]["paidUsd6"] - view["total"]["takenOutUsd6"]
+    assert place.coin.balanceOf(wallet) == FUNDS - spent
     return {position["kind"]: position for position in view["positions"]}
 
 
