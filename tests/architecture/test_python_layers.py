@@ -27,7 +27,8 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
-    "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "share_loans",
+    "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "parties",
+    "share_loans",
     "portfolios", "power", "shortcuts",
 )  # fmt: skip
 """A feature imports only those before it."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 import rackstream.cli.cluster_revenue
 import rackstream.features.income.commands
 import rackstream.features.outlooks.cluster_commands
-import rackstream.features.outlooks.commands  # noqa: F401
+import rackstream.features.outlooks.commands
+import rackstream.features.parties.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
 
 __all__ = ["cluster"]

@@ -410,6 +410,7 @@ class InvestorConsole:
         return self._signing(who).vote(cluster_id, proposal, choice)
 
     auction = _reader("auction(1)")
+    parties = _reader("parties(1)")
 
     @_verb("enforce(1, 50000)")
     def enforce(self, cluster_id: ClusterName, dollars: Amount, who: object = None) -> Order:

@@ -13,6 +13,7 @@ from rackstream.features.loans.commands import loans
 from rackstream.features.offerings import commands as offerings
 from rackstream.features.outlooks import cluster_commands as clusters
 from rackstream.features.outlooks.commands import show_outlook
+from rackstream.features.parties.commands import list_parties
 from rackstream.features.portfolios import commands as portfolios
 from rackstream.features.share_loans import commands as share_loans
 from rackstream.features.shares.commands import pledges
@@ -50,6 +51,10 @@ class ReadingVerbs:
     def cluster(self, cluster_id: ClusterName) -> results.ClusterDetails:
         """Read a cluster's specification, its payers, and where its income went."""
         return results.ClusterDetails.read(self._read(clusters.view_cluster, cluster_id))
+
+    def parties(self, cluster_id: ClusterName) -> Rows[results.Party]:
+        """List who is behind a cluster, in their own words, and its operator's record."""
+        return Rows(results.Party, self._read(list_parties, cluster_id).rows("parties"))
 
     def uptime(self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN) -> results.Uptime:
         """Read a cluster's availability, paid time and energy, in total and by the hour."""

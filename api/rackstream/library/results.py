@@ -21,6 +21,7 @@ from rackstream.features.loans.schemas import ListedLoan, LoansAnswer
 from rackstream.features.notices.schemas import ListedNotice, ListedProtection
 from rackstream.features.offerings.schemas import ListedOffering, OfferingAnswer
 from rackstream.features.outlooks.schemas import OutlookAnswer, PayersAnswer
+from rackstream.features.parties.schemas import ListedParty
 from rackstream.features.portfolios.schemas import (
     ListedEntry,
     ListedPosition,
@@ -250,6 +251,10 @@ class ShareLoans(Result):
 
     offers: list[ListedShareLoanOffer]
     share_loans: list[ListedShareLoan]
+
+
+class Party(Row, ListedParty):
+    """The holder of one of a cluster's offices."""
 
 
 class Outlook(Result, OutlookAnswer):

@@ -7,7 +7,6 @@ import json
 import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
-from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 from pathlib import Path
@@ -43,6 +42,8 @@ from rackstream.features.offerings.contract import Offering
 from rackstream.features.offerings.routes import routes as offerings_routes
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.outlooks.routes import routes as outlooks_routes
+from rackstream.features.parties.reader import PartyReader
+from rackstream.features.parties.routes import routes as parties_routes
 from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.features.payments.paid_request import ReceiptReader
 from rackstream.features.payments.routes import BalanceTurns
@@ -100,6 +101,7 @@ ROUTES: Final = (
     trades_routes,
     leases_routes,
     outlooks_routes,
+    parties_routes,
     share_loans_routes,
     portfolios_routes,
     outcomes.routes,
@@ -135,11 +137,16 @@ def create_app(
     `platform_file.py` serves.
     """
 
+    async def read_platform_file() -> None:
+        await directory.current("party")
+        if not settings.gateway_url:
+            await gateway.use_published(directory, platform)
+
     @asynccontextmanager
     async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-        following = (
-            [asyncio.create_task(directory.follow(find_gateway))] if follows or find_gateway else []
-        )
+        following = []
+        if settings.platform_url:
+            following.append(asyncio.create_task(directory.follow(read_platform_file)))
         async with nullcontext() if index is None else index.running():
             yield
         await cancel(*following)
@@ -161,9 +168,9 @@ def create_app(
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts, notices = portfolios.accounts, portfolios.accounts.notices
     gateway = GatewayReader(settings.gateway_url)
-    find_gateway = None
-    if settings.platform_url and not settings.gateway_url:
-        find_gateway = partial(gateway.use_published, directory, platform)
+    parties = PartyReader(
+        platform, chain=reader, shared=notices, directory=directory, cache_seconds=cache_seconds
+    )
     admissions_url = settings.admissions_url
     admissions = None if admissions_url is None else ready.AdmissionsClient(admissions_url)
     site = Site(
@@ -178,6 +185,7 @@ def create_app(
             BalanceTurns(),
             trial_account.TrialAccount(),
             gateway,
+            parties,
             *(part for part in (admissions, paymaster) if part is not None),
             platform_file.PlatformFile(record or (lambda: deployment), directory),
             DocumentFolder(settings.documents_dir),

@@ -19,6 +19,7 @@ from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.outlooks.routes import outlook_section
+from rackstream.features.parties.reader import PartyReader
 from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
@@ -57,6 +58,7 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         notices=notices,
         protections=protections,
         section=section,
+        parties=await site.get(PartyReader).read(reading, number, waits=False),
         prospectus=prospectus,
         forecast=section and section.found.forecast,
         documents=documents,
@@ -89,6 +91,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
         notices=await site.notices.read_many(reading, [number]),
         protections=await site.get(NoticeReader).protections(reading, number),
         sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
+        parties=await site.get(PartyReader).read(reading, number, waits=False),
         section=await outlook_section(request, reading, number),
         prospectus=await site.get(DocumentFolder).prospectus(number, found.terms.prospectus),
     )

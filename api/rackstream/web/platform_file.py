@@ -15,11 +15,13 @@ from rackstream.chain.record.directory import PATH, Directory
 from rackstream.domain.signing.announcements import Announcement
 from rackstream.domain.signing.codec import parse_json
 from rackstream.errors import RackstreamError
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.parties.reader import PartyReader
 from rackstream.kit.web.site import site_of
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.problems import rackstream_error
 
-_MAX_BODY_BYTES: Final = 2_048
+_MAX_BODY_BYTES: Final = 4_096
 
 router: Final = APIRouter(include_in_schema=False)
 
@@ -37,7 +39,9 @@ class PlatformFile:
 async def get_platform_file(request: Request) -> Response:
     file = site_of(request).get(PlatformFile)
     record = deployments.to_json(replace(file.record(), pending=None))
-    return JSONResponse(record | {"services": [one.to_json() for one in file.directory.stored()]})
+    # Earlier releases read only the first 3,000 entries, and have no use for parties.
+    entries = sorted(file.directory.stored(), key=lambda entry: entry.service == "party")
+    return JSONResponse(record | {"services": [entry.to_json() for entry in entries]})
 
 
 @router.post(PATH)
@@ -46,6 +50,10 @@ async def post_announcement(request: Request) -> Response:
     try:
         body = parse_json(await read_body(request, _MAX_BODY_BYTES), "body")
         announcement = Announcement.from_json(body, site.platform.chain_id)
+        if announcement.service == "party":
+            reading = await site.get(ChainReader).latest()
+            parties = site.get(PartyReader)
+            await parties.require_office(reading, announcement.cluster_id, announcement.signer)
         await site.get(PlatformFile).directory.accept(announcement)
     except RackstreamError as error:
         return await rackstream_error(request, error)

@@ -4,7 +4,8 @@ That file is the deployment record plus a list `services`. Each entry is an anno
 the service has signed. The web server is not trusted:
 
 1. An announcement is valid only while its signer has the matching role on chain. The signer must be
-   a reporter, a KYC provider or, for a gateway, the operator of the gateway's cluster.
+   a reporter, a KYC provider or, for a gateway, the operator of the gateway's cluster. A party's
+   name needs only its signature.
 2. Valid announcements are cached, and are replaced only by announcements with a higher number. So
    the server cannot hide or roll back an announcement that a client has already seen.
 """
@@ -53,6 +54,9 @@ PATH: Final = "/platform.json"
 
 MAX_ENTRIES: Final = 1_000
 """The maximum number of announcements for each kind of service."""
+
+MAX_PARTIES: Final = 20
+"""The maximum number of names for one cluster, whose issuer can appoint any number of officers."""
 
 POLL_SECONDS: Final = 60.0
 _INCOMPLETE_SECONDS: Final = 10.0
@@ -125,16 +129,23 @@ class Directory:
             raise NotAuthorised(f"{signer} may not announce this {service} URL", value=signer)
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:
             raise Oversized(f"{service} URLs", MAX_ENTRIES + 1, MAX_ENTRIES)
+        if service == "party":
+            self._require_room(announcement)
         self._store([announcement])
+
+    def _require_room(self, party: Announcement) -> None:
+        others = [entry for entry in self.stored("party") if entry.signer != party.signer]
+        if sum(entry.cluster_id == party.cluster_id for entry in others) >= MAX_PARTIES:
+            raise Oversized(f"names for cluster {party.cluster_id}", MAX_PARTIES + 1, MAX_PARTIES)
 
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign, store and return `wanted`. If the stored announcement has the same URL, return that
+        """Sign, store and return `wanted`. If the stored announcement says the same, return that
         one instead. The caller must set `wanted.number` to the current Unix time."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
-        if known and known.url == wanted.url:
+        if known and known.content == wanted.content:
             return known
         wanted = replace(wanted, number=max(wanted.number, known.number + 1 if known else 0))
         signed = replace(wanted, signature=await sign(self._message(wanted)))
@@ -185,12 +196,14 @@ class Directory:
         """Parse a platform file. Skip entries that cannot be parsed, such as a later release's."""
         document = parse_object(parse_json(content, "the platform file"), "the platform file")
         found = []
-        for entry in parse_list(document.get("services", []), "services")[: 3 * MAX_ENTRIES]:
+        for entry in parse_list(document.get("services", []), "services")[: 4 * MAX_ENTRIES]:
             with suppress(InvalidInput):
                 found.append(Announcement.from_json(entry, self._client.chain_id))
         return found
 
     async def _with_job(self, service: Service, entries: list[Announcement]) -> list[Announcement]:
+        if service == "party":
+            return entries
         if service == "reporter":
             self.members = await self._oracle.reporters()
             return [entry for entry in entries if entry.signer in self.members]

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -139,7 +140,7 @@ class AuctionReader:
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
         self._loans = LoanReader(platform)
-        self._events: dict[Address, FollowedEvents] = {}
+        self._events: dict[tuple[Address, Sequence[str]], FollowedEvents] = {}
 
     @cached()
     async def sale(self, cluster_id: ClusterId, block: Block) -> Sale | None:
@@ -190,9 +191,13 @@ class AuctionReader:
             Appraisal.of(loans, block.time, await auction.floor_usd6(block=at)) if loans else None,
         )
 
+    async def openings(self, auction: Auction, block: Block) -> list[DecodedEvent]:
+        return await self._followed(auction, "AuctionOpened").until(block.number)
+
     def _followed(self, contract: Auction | Vehicle, *names: str) -> FollowedEvents:
         start = first_block(self._platform)
-        return self._events.setdefault(contract.address, FollowedEvents(contract, names, start))
+        key = contract.address, names
+        return self._events.setdefault(key, FollowedEvents(contract, names, start))
 
 
 async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:

@@ -38,7 +38,7 @@ from rackstream.types import Address, ClusterId, Epoch
 
 READINGS_KEPT: Final = 200
 
-_OFFICES: Final = {
+OFFICES: Final = {
     roles.OPERATOR: "operator",
     roles.TRUSTEE: "trustee",
     roles.TRANSFER_AGENT: "transfer agent",
@@ -68,7 +68,7 @@ class PayerReader:
         self._platform, self._finds_payers = platform, finds_payers
         self._max_age_seconds = max_age_seconds
         self._recent: dict[int, tuple[float, BlockReader]] = {}
-        self._history: dict[ClusterId, _History] = {}
+        self._history: dict[ClusterId, ClusterHistory] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
         """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
@@ -87,18 +87,18 @@ class PayerReader:
         platform, block = self._platform, reading.block
         at, now = block.number, epoch_at(block.time)
         if cluster_id not in self._history:
-            self._history[cluster_id] = _History(platform, cluster_id)
+            self._history[cluster_id] = ClusterHistory(platform, cluster_id)
         history = self._history[cluster_id]
         (measured, payments), declared, grants, (first, _), issuer = await asyncio.gather(
             history.until(block, RevenueAuditor(platform, cluster_id, self._finds_payers)),
             history.relations.until(at),
             history.grants.until(at),
             platform.registry.epoch_range(cluster_id, block=at),
-            self._issuer(cluster_id, at),
+            self.issuer(cluster_id, at),
         )
-        offices = issuer | {office: [] for office in _OFFICES.values()}
+        offices = issuer | {office: [] for office in OFFICES.values()}
         for event in grants:
-            holders = offices[_OFFICES[event.fields["roleId"] >> 32]]
+            holders = offices[OFFICES[event.fields["roleId"] >> 32]]
             holders[:] = [account for account in holders if account != event.fields["account"]]
             holders += [event.fields["account"]] if event.name == "RoleGranted" else []
         # A former officer still counts as related.
@@ -111,7 +111,9 @@ class PayerReader:
         related = frozenset(officers).union(relation.account for relation in relations)
         return Payers(reading, income, days, measured, offices, related)
 
-    async def _issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
+    @cached()
+    async def issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
+        """Read the office of the cluster's issuer, or of its sponsor if it was offered."""
         issuer = await self._platform.registry.read("issuerOf", cluster_id, block=at)
         if vehicle := await self._vehicle_at(issuer):
             return {"sponsor": [await vehicle.read("sponsor", block=at)]}
@@ -132,11 +134,14 @@ class _Progress:
     last_income: DecodedEvent | None = None
 
 
-class _History:
+class ClusterHistory:
     """A cache of one cluster's payments, measured hours, roles and related parties. Hours and
-    payments are dropped after HISTORY_DAYS."""
+    payments are dropped after `kept_days`, unless that is None."""
 
-    def __init__(self, platform: Platform, cluster_id: ClusterId) -> None:
+    def __init__(
+        self, platform: Platform, cluster_id: ClusterId, kept_days: int | None = HISTORY_DAYS
+    ) -> None:
+        self._kept_days = kept_days
         self._client = platform.client
         related, start = platform.get(RelatedParties), platform.block_of("RelatedParties")
         self.relations = FollowedEvents(related, RELATION_EVENTS, start, [word(cluster_id)])
@@ -144,7 +149,7 @@ class _History:
             platform.authority,
             ["RoleGranted", "RoleRevoked"],
             platform.block_of("Authority"),
-            [word(roles.over(office, cluster_id)) for office in _OFFICES],
+            [word(roles.over(office, cluster_id)) for office in OFFICES],
         )
         self._last: Block | None = None
         self._hours = totals.final_hours(platform, cluster_id)
@@ -155,7 +160,10 @@ class _History:
     async def until(
         self, block: Block, auditor: RevenueAuditor
     ) -> tuple[dict[Epoch, ClusterFigures], list[Payment]]:
-        to, oldest = block.number, Epoch(24 * max(epoch_at(block.time) // 24 - HISTORY_DAYS, 0))
+        to = block.number
+        today = epoch_at(block.time) // 24
+        first_day = 0 if self._kept_days is None else max(today - self._kept_days, 0)
+        oldest = Epoch(24 * first_day)
         async with self._turn:
             if self._last and await self._client.continues(self._last, block):
                 known = self._progress

@@ -74,15 +74,21 @@ class RoleReader:
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
+        self._changes: FollowedEvents | None = None
         self._members: FollowedBook[RoleMembers] | None = None
         if record := platform.deployment.find("Authority"):
             names = ["RoleGranted", "RoleRevoked"]
-            events = FollowedEvents(platform.authority, names, record.block)
-            self._members = FollowedBook(events, RoleMembers(), _members_after)
+            self._changes = FollowedEvents(platform.authority, names, record.block)
+            self._members = FollowedBook(self._changes, RoleMembers(), _members_after)
 
     @cached(BLOCKS_KEPT)
     async def members(self, block: Block) -> RoleMembers:
         return await self._members.at(block.number) if self._members else RoleMembers()
+
+    @cached(BLOCKS_KEPT)
+    async def changes(self, block: Block) -> list[DecodedEvent]:
+        """List every grant and revocation, oldest first."""
+        return await self._changes.until(block.number) if self._changes else []
 
     async def has_single_key_admin(self, block: Block) -> bool:
         """Whether the platform has real money, and an admin that is a key and not a contract."""

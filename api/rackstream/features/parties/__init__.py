@@ -1,0 +1,1 @@
+"""Who is behind a cluster: what its officers say of themselves, and its operator's record."""

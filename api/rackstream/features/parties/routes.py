@@ -1,0 +1,31 @@
+"""The REST route for the parties behind a cluster."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request
+
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.parties.messages import namesake_warning, record_rows
+from rackstream.features.parties.reader import PartyReader
+from rackstream.features.parties.schemas import PartiesAnswer
+from rackstream.kit.web.api import ClusterIdPath
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import site_of
+
+routes: Final = Routes(
+    Path(__file__).parent,
+    "clusters",
+    {"record_rows": record_rows, "namesake_warning": namesake_warning},
+)
+
+
+@routes.api("/v1/clusters/{id}/parties", "Get who is behind a cluster", 404)
+async def get_parties(request: Request, cluster_id: ClusterIdPath) -> PartiesAnswer:
+    """Returns each officer with what it says of itself, and the operator's record on chain."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    parties = await site.get(PartyReader).read(reading, cluster_id)
+    return PartiesAnswer.from_record(block=reading.block, parties=parties)

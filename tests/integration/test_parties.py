@@ -1,0 +1,90 @@
+"""Who is behind a cluster: the officers' own words, and the operator's record."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from rackstream.chain import roles
+from rackstream.domain.signing.announcements import Announcement
+from rackstream.domain.signing.signatures import Signer
+from tests.support.owners import days_later, deployment, get, life, owned  # noqa: F401
+from tests.support.pages import text_of, visiting
+from tests.support.recorded import record, records, terminal  # noqa: F401
+from tests.support.scenario import SHARE, USD
+
+# ruff: noqa: F811
+
+
+@pytest.fixture(autouse=True)
+def _own_data_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+
+
+def test_introduce__markup_and_a_namesake__stay_text_and_are_pointed_out(
+    owned, terminal, get, operator, trustee, holder
+):
+    terminal.ok("cluster introduce 1 --name <i>Acme --website https://acme.example", operator)
+    terminal.ok("cluster introduce 1 --name [/i]ACME", trustee)
+
+    page, offering, rest = get("/cluster/1", "/cluster/1/offering", "/v1/clusters/1/parties")
+
+    assert "&lt;i&gt;Acme" in page.text
+    assert 'href="https://acme.example"' in offering.text
+    assert f"{trustee.address} uses this name too" in text_of(page.text)
+    assert "[/i]ACME" in terminal.ok("cluster parties 1")
+    assert terminal.json("cluster parties 1")["parties"] == rest.json()["parties"]
+    assert "has no office" in terminal.run("cluster introduce 1 --name Acme", holder).stderr
+
+
+def test_post__of_a_stranger_or_altered__is_refused(owned, life, deployment, issuer, holder):
+    def signed(account):
+        unsigned = Announcement("party", account.address, 1, "", 1, name="Acme")
+        digest = unsigned.message(deployment.chain_id, life.system.oracle.address).digest
+        return replace(unsigned, signature=Signer.from_hex(account.private_key).sign(digest))
+
+    async def publish(*entries):
+        async with visiting(deployment) as site:
+            for entry in entries:
+                await site.post("/platform.json", json=entry.to_json())
+            return (await site.get("/platform.json")).json()["services"]
+
+    good = signed(issuer)
+    altered = replace(good, name="Other"), replace(good, contact="other@example.com")
+
+    assert asyncio.run(publish(signed(holder), *altered, good)) == [good.to_json()]
+
+
+def test_record__own_money_default_and_a_successor__each_stays_with_its_operator(
+    owned, life, terminal, operator, issuer, holder, customer, other_issuer, relayer
+):
+    system = life.system
+
+    def record_in(cluster_id):
+        parties = terminal.json(f"cluster parties {cluster_id}")["parties"]
+        return next(party["record"] for party in parties if party["office"] == "operator")
+
+    owned.earn(customer, 20_000 * USD)
+    owned.earn(operator, 700 * USD)
+    life.live_cluster([holder], [100 * SHARE])
+    life.give_usd(customer, 1_000 * USD)
+    terminal.ok("income pay 2 --dollars 1000", customer)
+    system.waterfall.distribute(2, sender=customer)
+    days_later(200)
+    office = roles.over(roles.OPERATOR, 2)
+    system.authority.revokeRole(office, operator, sender=issuer)
+    system.authority.grantRole(office, other_issuer, 0, sender=issuer)
+
+    old = record_in(1)
+    assigned = sum(system.waterfall.state(number).holdersAssigned for number in (1, 2))
+    assert (old["clusters"], old["defaults"], old["dismissals"]) == (2, 1, 1)
+    assert int(old["holdersUsd6"]) == assigned > 0
+    assert (int(old["customersUsd6"]), int(old["reportedUsd6"])) == (21_000 * USD, 700 * USD)
+    assert old["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
+    assert {name for name, figure in record_in(2).items() if int(figure)} == {"clusters"}
+
+    life.give_usd(relayer, 400_000 * USD)
+    terminal.ok("auction enforce 1 --amount 300000", relayer)
+    terminal.ok("loan repay 1 --amount 100000", relayer)
+    assert not owned.facility.isInDefault()
+    assert record_in(1)["defaults"] == 1
