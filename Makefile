@@ -108,7 +108,7 @@ SITE := scripts/_toolchain/site
 
 .PHONY: site
 site: .toolchain/site/installed ## Build the manual, with search and the library's reference, into out/site
-	@.toolchain/site/bin/python -m mkdocs build --config-file $(SITE)/mkdocs.yml
+	@NO_MKDOCS_2_WARNING=1 .toolchain/site/bin/python -m mkdocs build --config-file $(SITE)/mkdocs.yml
 	@echo "To read it: python3 -m http.server --bind 127.0.0.1 --directory out/site"
 
 .PHONY: gas

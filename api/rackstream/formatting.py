@@ -52,6 +52,11 @@ def nearest_cent(usd6: int) -> int:
     return rounded if usd6 > 0 else -rounded
 
 
+def at_least(usd6: int) -> str:
+    """Format a minimum, rounded up to a cent, so that the amount shown is enough."""
+    return dollars(usd6 + -usd6 % CENT)
+
+
 def cents(usd6: int) -> str:
     """Format dollars to the nearest cent. An amount below half a cent keeps all its digits."""
     rounded = nearest_cent(usd6)

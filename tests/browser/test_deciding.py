@@ -54,6 +54,17 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         await check_review(page, f"{name}-review")
         await check_looks(page, f"{name}-review")
 
+    async def check_total(path, typed, words):
+        await page.goto(path)
+        await page.set_viewport_size({"width": 1280, "height": 800})
+        await page.locator(".field input").first.fill(typed)
+        await expect(page.locator(".ticket output")).to_contain_text(words)
+
+    await page.goto("/offerings")
+    await expect(page.locator(".offering .big")).to_be_visible()
+    await check_looks(page, "offerings-open")
+    await check_total("/cluster/1/offering", "12,50", "Enter a whole number")
+    await check_total("/cluster/1/offering", "12", "You pay $1,200.00")
     await decide("offering", "/cluster/1/offering", "20")
     await expect(risks).to_contain_text("Not running yet")
 
@@ -63,6 +74,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     offered.sell([holder, issuer], [1_000, 500])
     offered.accept(ReporterGroup(life.system.oracle, keys, keeper))
     offered.lend(PRINCIPAL // 2)
+    await check_total("/cluster/1/loans", "12,50", "For $12.50, you get")
     await decide("loan", "/cluster/1/loans", "1,000")
     await expect(risks).to_contain_text("No early withdrawal")
 

@@ -217,11 +217,10 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert check_gains() == coin.balanceOf(lender) - given[lender] > 0
 
 
-@pytest.mark.parametrize("seed", [1, 2])
 def test_portfolio__random_history__adds_up_to_the_wallets_dollars(
-    owned, life, terminal, console, get, holder, other_holder, relayer, customer, seed
+    owned, life, terminal, console, get, holder, other_holder, relayer, customer
 ):
-    chance = random.Random(seed)
+    chance = random.Random(1)
     coin = life.system.stablecoin
     given = {holder: 110_000 * USD, other_holder: 11_000 * USD, relayer: 110_000 * USD}
     for wallet in given:

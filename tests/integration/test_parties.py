@@ -67,8 +67,8 @@ def test_record__own_money_default_and_a_successor__each_stays_with_its_operator
     owned.earn(customer, 20_000 * USD)
     owned.earn(operator, 700 * USD)
     life.live_cluster([holder], [100 * SHARE])
-    life.give_usd(customer, 1_000 * USD)
-    terminal.ok("income pay 2 --dollars 1000", customer)
+    life.give_usd(operator, 1_000 * USD)
+    terminal.ok("income pay 2 --dollars 1000", operator)
     system.waterfall.distribute(2, sender=customer)
     days_later(200)
     office = roles.over(roles.OPERATOR, 2)
@@ -79,7 +79,7 @@ def test_record__own_money_default_and_a_successor__each_stays_with_its_operator
     assigned = sum(system.waterfall.state(number).holdersAssigned for number in (1, 2))
     assert (old["clusters"], old["defaults"], old["dismissals"]) == (2, 1, 1)
     assert int(old["holdersUsd6"]) == assigned > 0
-    assert (int(old["customersUsd6"]), int(old["reportedUsd6"])) == (21_000 * USD, 700 * USD)
+    assert (int(old["customersUsd6"]), int(old["reportedUsd6"])) == (20_000 * USD, 1_700 * USD)
     assert old["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
     assert {name for name, figure in record_in(2).items() if int(figure)} == {"clusters"}
 

@@ -82,7 +82,7 @@ async def test_trade__taken_by_another_while_signing__says_so(server, place):
     for account in (place.ben, place.cy):
         place.approve_all(account)
     own = f"/portfolio/{place.ben.address}"
-    mistyped = await server.get(f"{own}/order?clusters=1&side=buy&offer={offer_id}&amount=1,5")
+    mistyped = await server.get(f"{own}/order?clusters=1&side=buy&offer={offer_id}&amount=1,5000")
     assert "the comma is ambiguous" in mistyped.json()["detail"]
     step = (await server.get(f"{own}/order?clusters=1&side=buy&offer={offer_id}&amount=400")).json()
 

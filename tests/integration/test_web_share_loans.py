@@ -289,7 +289,7 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, place):
         (ben, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
         (place.cy, "borrow", {"offer": offer_id, "dollars": "900"}, 409, "share-loan admit 1 "),
         (ben, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
-        (ada, "repay", {"dollars": "1,5"}, 409, "the comma is ambiguous"),
+        (ada, "repay", {"dollars": "1,5000"}, 409, "the comma is ambiguous"),
         (mira, "repay", {}, 409, "You are the lender"),
         (ben, "call", {}, 409, "Only the lender"),
         (mira, "call", {"borrower": ben.address}, 409, "has no loan"),

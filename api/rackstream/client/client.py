@@ -36,7 +36,7 @@ from rackstream.client.chat import (
 from rackstream.client.receipts import OwnReceipt, receipts, spending
 from rackstream.client.transport import AsyncPayingTransport, PayingTransport
 from rackstream.client.voucher_channel import ChannelState, Terms, VoucherChannel
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
 from rackstream.domain.payments.vouchers import MAX_USD6
@@ -105,7 +105,7 @@ class Client:
         timeout_s: float = DEFAULT_TIMEOUT_S,
     ) -> None:
         self.url = _base_url(url)
-        self.limit_usd6 = parse_amount(limit_usd, "limit_usd")
+        self.limit_usd6 = parse_millionths(limit_usd, "limit_usd")
         if not 0 < self.limit_usd6 <= MAX_USD6:
             raise OutOfRange("limit_usd in 10⁻⁶ dollars", self.limit_usd6, 1, MAX_USD6)
         self._key = ApiKey.parse(api_key)

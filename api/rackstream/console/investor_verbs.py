@@ -25,7 +25,7 @@ from rackstream.console import local_network
 from rackstream.console.results import Record, Rows, is_at_terminal, result_of
 from rackstream.console.wallets import account_of, address_of, default_account, sender_for
 from rackstream.deployment.network import connected_chain_id, node_url
-from rackstream.domain.amounts import parse_quantity
+from rackstream.domain.amounts import names_dollars, parse_quantity
 from rackstream.errors import UnknownCluster
 from rackstream.features.income import commands as income
 from rackstream.features.payments.commands import payments
@@ -539,7 +539,7 @@ def _send(order: Order, *, asks: bool) -> None:
 
 
 def _shares_or_dollars(amount: Amount) -> dict[str, Any]:
-    return {"dollars" if "$" in str(amount) else "shares": amount}
+    return {"dollars" if names_dollars(amount) else "shares": amount}
 
 
 def _units(shares: Amount | None) -> int | None:

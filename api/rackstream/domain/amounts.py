@@ -1,8 +1,10 @@
-"""Parses dollar and share amounts that people typed. Both have six decimals.
+"""Parses amounts of dollars or shares into exact millionths.
 
-The decimal point is a dot. Commas or spaces may separate thousands ("1,234.50", "1 234.50"). A
-number with one comma and no dot is rejected, because "1,234" means 1234 in some countries and
-1.234 in others. All commands use this parser.
+`parse_amount` reads what a person types on a page, in a command, in the console or in the library.
+It removes units and commas whose meaning is certain. `parse_millionths` then reads the number.
+Files use it directly, because nobody is shown how their numbers were read.
+
+"1,234" is rejected: it means 1234 in some countries and 1.234 in others.
 """
 
 from __future__ import annotations
@@ -25,8 +27,52 @@ _ONE_COMMA: Final = re.compile(r"\d*,\d+")
 _LIKE_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.\d{3}")
 _SWAP: Final = str.maketrans(",.", ".,")
 
+_DOLLARS: Final = re.compile(r"(?:\$|usdc?|dollars?)\Z", re.IGNORECASE)
+_SHARES: Final = re.compile(r"shares?\Z", re.IGNORECASE)
+_TOTAL: Final = re.compile("dollars|amount|principal|deposit|withdraw|total|budget|expect")
+_DECIMAL_COMMA: Final = re.compile(r"\$? ?(?:\d+,\d\d?|0,\d+)")
+_DOLLAR_THOUSANDS: Final = re.compile(r"\$ ?[1-9]\d{0,2},\d{3}")
 
-def parse_amount(value: object, field: str) -> int:
+
+def parse_amount(value: object, field: str, *, is_price: bool = False) -> int:
+    """Parse typed dollars, such as "12,50", "$1,000" or "200 USDC". Raises Malformed.
+
+    As a price, "$1,050" is refused: $1.05 and $1,050 are both plausible.
+    """
+    if not isinstance(value, str):
+        return parse_millionths(value, field)
+    number = without_dollars(value)
+    if _DECIMAL_COMMA.fullmatch(number):
+        number = number.replace(",", ".")
+    elif _DOLLAR_THOUSANDS.fullmatch(number) and not is_price:
+        number = number.replace(",", "")
+    return parse_millionths(number, field)
+
+
+def is_total(option: str) -> bool:
+    """Whether an option's name shows that it takes a sum of money, and not a price."""
+    return bool(_TOTAL.search(option))
+
+
+def without_dollars(text: str) -> str:
+    """Remove a trailing unit of dollars."""
+    return _DOLLARS.sub("", text.strip()).rstrip() or text
+
+
+def names_dollars(value: object) -> bool:
+    return "$" in str(value) or bool(_DOLLARS.search(str(value).strip()))
+
+
+def names_shares(text: str) -> bool:
+    return bool(_SHARES.search(text.strip()))
+
+
+def has_one_comma(text: str) -> bool:
+    """Whether people could read a number differently, so that its reading should be shown."""
+    return text.count(",") == 1 and "." not in text
+
+
+def parse_millionths(value: object, field: str) -> int:
     """Parse a number or a text such as "$1,234.50" into an exact integer of millionths.
 
     Raises:
@@ -59,9 +105,11 @@ def parse_amount(value: object, field: str) -> int:
 
 def parse_quantity(value: object, field: str) -> int:
     """Parse a quantity, such as shares, into millionths. Raises Malformed if the value is invalid
-    or contains a "$" sign."""
-    if "$" in str(value):
+    or names dollars."""
+    if names_dollars(value):
         raise Malformed(field, value, "a quantity, not dollars")
+    if isinstance(value, str):
+        value = _SHARES.sub("", value.strip())
     return parse_amount(value, field)
 
 

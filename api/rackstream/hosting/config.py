@@ -14,7 +14,7 @@ from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import PATH, Directory
 from rackstream.config_files import Problems, as_table, check_keys, read_table, refuse, text_in
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.signing.codec import parse_address, parse_uint
@@ -316,7 +316,7 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
 
 
 def _cached_price(value: object, price: Price) -> int:
-    cached = parse_amount(value, "cachedInput")
+    cached = parse_millionths(value, "cachedInput")
     if cached > price.input:
         raise InvalidInput(
             f"cachedInput is {format_price(cached)}, above the input price of"
@@ -350,7 +350,7 @@ def _notify(table: object) -> Notify:
 
 def _weekly_cap(document: Mapping[str, Any]) -> int:
     check_keys(table := _table(document, "gas"), {"weeklyCap"}, "[gas]", refuse)
-    if not (millionths := parse_amount(table.get("weeklyCap"), "weeklyCap")):
+    if not (millionths := parse_millionths(table.get("weeklyCap"), "weeklyCap")):
         raise Malformed("weeklyCap", 0, "more than 0 coins. For no refills, remove [gas]")
     return millionths * 10**12
 
@@ -427,7 +427,7 @@ def _chain_id(document: Mapping[str, Any]) -> int:
 
 
 def _dollars(table: Mapping[str, Any], key: str) -> int:
-    return parse_amount(table.get(key), key)
+    return parse_millionths(table.get(key), key)
 
 
 def _table(document: Mapping[str, Any], key: str) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, ParamSpec, Protocol, TypeVar
 
 from rackstream.chain.signer import KeySigner, Signer
-from rackstream.domain.amounts import parse_amount, parse_quantity
+from rackstream.domain.amounts import is_total, parse_amount, parse_quantity
 from rackstream.domain.signing.codec import parse_address, reference_of
 from rackstream.errors import InvalidInput, Malformed, OutOfRange, RackstreamError
 from rackstream.formatting import parse_utc
@@ -115,7 +115,7 @@ def text(name: str, value: object) -> str:
 def dollars(name: str, value: object) -> int:
     """Convert dollars to 10⁻⁶ dollars."""
     with _reading(name, value) as typed:
-        return parse_amount(typed, name)
+        return parse_amount(typed, name, is_price=not is_total(name))
 
 
 def shares(name: str, value: object) -> int:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final
 
-from rackstream.domain.amounts import both_readings, parse_amount
+from rackstream.domain.amounts import both_readings, parse_millionths
 from rackstream.errors import Malformed, TableRefused
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
@@ -118,7 +118,7 @@ def parse_count(text: str, separator: str, mark: str | None = None) -> int | Non
     if mark is None and ambiguous_mark(spelled):
         return None
     try:
-        count, rest = divmod(parse_amount(_with_point(spelled, mark), "count"), 10**6)
+        count, rest = divmod(parse_millionths(_with_point(spelled, mark), "count"), 10**6)
     except Malformed:
         return None
     return None if rest else count
@@ -133,7 +133,7 @@ def parse_amounts(
     max_amount: int | None = None,
     is_rounded_to_nearest: bool = False,
 ) -> list[int]:
-    """Parse a column's cells, given as (row number, text), into millionths (see `parse_amount`).
+    """Parse a column's cells, given as (row number, text), into millionths.
 
     The decimal mark comes from `layout`, or is inferred from the cells: 1000,5 and 1.500.000 both
     imply a decimal comma. If the mark is unknown, 1,234 is ambiguous. So is 1.234, unless the file
@@ -162,7 +162,7 @@ def parse_amounts(
         if _LONG_FRACTION.fullmatch(text):
             text = _shortened(Decimal(text), is_rounded_to_nearest)
         try:
-            amounts.append(parse_amount(text, field))
+            amounts.append(parse_millionths(text, field))
         except Malformed as error:
             expected = str(error.limit)
             if mark == "," and "six decimals" not in expected:

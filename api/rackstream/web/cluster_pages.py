@@ -1,4 +1,4 @@
-"""Serves a cluster's page and its documents."""
+"""Serves the pages of clusters and offerings, and their documents."""
 
 from __future__ import annotations
 
@@ -24,9 +24,12 @@ from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
+from rackstream.web.cards import read_cards
 from rackstream.web.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.history import cluster_history
 from rackstream.web.machine_hours import HOURS, ZOOMS
+
+OFFERINGS_A_PAGE: Final = 50
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -69,6 +72,32 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         zoom=zoom,
         zooms=ZOOMS,
         has_index=queries is not None,
+    )
+
+
+@routes.page("/offerings")
+async def offerings_page(request: Request, before: str = "") -> Response:
+    """Show the newest offerings, with a link to older ones."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    last = parse_id(before) if before else reading.cluster_count + 1
+    cache = site.get(OfferingCache)
+    offered = [cluster_id for cluster_id in await cache.offered(reading) if cluster_id < last]
+    shown = offered[: -OFFERINGS_A_PAGE - 1 : -1]
+    found = await cache.offerings(reading, shown)
+    offerings = [
+        OfferingPage(offering, await cluster_page(reading, offering.cluster_id), reading.block.time)
+        for offering in found
+    ]
+    on_sale = [offering.cluster.reading for offering in offerings if offering.is_open]
+    cards = await read_cards(site, reading, on_sale)
+    return site.page(
+        "offerings.html",
+        reading=reading,
+        offerings=offerings,
+        cards={card.priced.cluster.reading.id: card for card in cards},
+        notices=await site.notices.read_many(reading, shown),
+        before=shown[-1] if len(offered) > len(shown) else None,
     )
 
 

@@ -38,7 +38,7 @@ async def found(answer: httpx.Response | Exception, *gpus: Gpu, only: str = "") 
         return answer
 
     settings = AgentSettings.model_construct(
-        cluster_id=1, gpus=only.split(), reporters=("https://reporter",)
+        source="nvml", cluster_id=1, gpus=only.split(), reporters=("https://reporter",)
     )
     plan = Setup(settings, SIGNER.address, NvmlMeter(NvmlStandIn(*gpus)))
     async with httpx.AsyncClient(transport=httpx.MockTransport(handle)) as http:

@@ -151,7 +151,7 @@ def test_parse_dcgm__blank_value__is_unknown():
 
 async def test_examine__sick_gpu_and_missing_fields__names_both():
     gpu = Gpu("GPU-a", failed_remapping=False, uncorrectable_errors=0, recovery_action=1)
-    settings = AgentSettings.model_construct(reporters=())
+    settings = AgentSettings.model_construct(source="nvml", reporters=())
     plan = Setup(settings, "0x" + "11" * 20, NvmlMeter(NvmlStandIn(gpu)))
     async with httpx.AsyncClient() as http:
         text = str([finding async for finding in examine(plan, http)])

@@ -79,11 +79,11 @@ def test_six_decimals__number__is_in_millionths():
     ],
 )
 def test_amount_options__ambiguous_comma__is_a_usage_error_with_both_readings(command, option):
-    done = CliRunner().invoke(command, [option, "2,75"])
+    done = CliRunner().invoke(command, [option, "2,750"])
 
     assert done.exit_code == 2
     assert f"Invalid value for '{option}'" in done.output
-    assert "'2,75', expected 2.75 or 275" in done.output
+    assert "'2,750', expected 2.75 or 2750" in done.output
 
 
 def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):

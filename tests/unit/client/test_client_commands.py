@@ -11,7 +11,7 @@ import pytest
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["deposit", "2,75"], "argument amount: amount is '2,75', expected 2.75 or 275"),
+        (["deposit", "2,750"], "argument amount: amount is '2,750', expected 2.75 or 2750"),
         (
             ["session", "--limit", "7.654,3"],
             "argument --limit: amount is '7.654,3', expected 7654.3",

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_amount, parse_millionths, parse_quantity
 from rackstream.errors import Malformed
 
 
@@ -34,8 +34,8 @@ from rackstream.errors import Malformed
         (Decimal("12345678901.123456"), 12_345_678_901_123_456),
     ],
 )
-def test_parse_amount__unambiguous_number__is_exact(value, amount):
-    assert parse_amount(value, "amount") == amount
+def test_parse_millionths__unambiguous_number__is_exact(value, amount):
+    assert parse_millionths(value, "amount") == amount
 
 
 @pytest.mark.parametrize(
@@ -51,9 +51,9 @@ def test_parse_amount__unambiguous_number__is_exact(value, amount):
         ("7654,321", "7654.321 or 7654321"),
     ],
 )
-def test_parse_amount__single_comma__is_refused_with_both_readings(text, readings):
+def test_parse_millionths__single_comma__is_refused_with_both_readings(text, readings):
     with pytest.raises(Malformed) as caught:
-        parse_amount(text, "shares in line 2")
+        parse_millionths(text, "shares in line 2")
 
     expected = f"shares in line 2 is {text!r}, expected {readings}: the comma is ambiguous"
     assert caught.value.message == expected
@@ -69,9 +69,9 @@ def test_parse_amount__single_comma__is_refused_with_both_readings(text, reading
         ("7\u00a0654,321", "7654.321"),
     ],
 )
-def test_parse_amount__decimal_comma__is_refused_with_the_correction(text, form):
+def test_parse_millionths__decimal_comma__is_refused_with_the_correction(text, form):
     with pytest.raises(Malformed, match=f"expected {form}: the decimal point is a dot"):
-        parse_amount(text, "amount")
+        parse_millionths(text, "amount")
 
 
 @pytest.mark.parametrize(
@@ -96,6 +96,40 @@ def test_parse_amount__decimal_comma__is_refused_with_the_correction(text, form)
         (12345678901.123456, "a float is exact to 15 digits only"),
     ],
 )
-def test_parse_amount__invalid__is_refused(value, expected):
+def test_parse_millionths__invalid__is_refused(value, expected):
     with pytest.raises(Malformed, match=expected):
-        parse_amount(value, "amount")
+        parse_millionths(value, "amount")
+
+
+@pytest.mark.parametrize(
+    ("text", "dollars"),
+    [
+        ("12,50", 12.5),
+        ("$ 12,5", 12.5),
+        ("0,125", 0.125),
+        ("$1,000", 1_000),
+        ("200$", 200),
+        ("200 USDC", 200),
+        ("12,50 Dollars", 12.5),
+        ("1.000", 1),
+    ],
+)
+def test_parse_amount__as_people_type_it__is_read(text, dollars):
+    assert parse_amount(text, "amount") == dollars * 10**6
+
+
+@pytest.mark.parametrize("text", ["1,000", "1,000$", "200 EUR", "5 shares", "1,2,3", "USD"])
+def test_parse_amount__uncertain_or_another_unit__is_refused(text):
+    with pytest.raises(Malformed):
+        parse_amount(text, "amount")
+
+
+def test_parse_amount__price_that_may_be_a_thousand_times_less__is_refused():
+    with pytest.raises(Malformed, match="ambiguous"):
+        parse_amount("$1,050", "price", is_price=True)
+
+
+def test_parse_quantity__with_a_unit__takes_only_shares():
+    assert parse_quantity("2,5 Shares", "shares") == 2_500_000
+    with pytest.raises(Malformed, match="not dollars"):
+        parse_quantity("200 USDC", "shares")

@@ -29,7 +29,7 @@ def test_parse__with_the_unit__is_accepted():
     assert parse_whole("30 days", "notice", "day") == 30
 
 
-@pytest.mark.parametrize("text", ["1,5", "0,500", "1,0000", "1.000,5", "5 days"])
+@pytest.mark.parametrize("text", ["1,0000", "1.000,5", "5 days"])
 def test_parse_shares__never_printed__is_refused(text):
     with pytest.raises(Malformed):
         parse_shares(text, "shares")

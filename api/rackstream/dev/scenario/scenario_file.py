@@ -58,7 +58,7 @@ from typing import Any, Final
 
 from rackstream.config_files import as_table, check_keys, read_table, text_in
 from rackstream.dev.scenario.plan import BPS, USD, LifePlan, LoanPlan, Outage, Refinancing, RentFrom
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.errors import Malformed
 
 _MAX_BYTES: Final = 100_000
@@ -113,7 +113,7 @@ class _Table:
     def _scaled(name: str, value: Any, unit: int) -> int:
         if isinstance(value, bool):
             raise Malformed(name, value, "a number")
-        amount, rest = divmod(parse_amount(value, name) * unit, USD)
+        amount, rest = divmod(parse_millionths(value, name) * unit, USD)
         if rest:
             places = len(str(unit)) - 1
             raise Malformed(

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
 from rackstream.features.loans.reader.vehicles import PriceDivision
-from rackstream.formatting import UNIT, add_up_in_cents, dollars, price, utc
+from rackstream.formatting import UNIT, add_up_in_cents, at_least, dollars, price, utc
 
 
 def describe_stage(sale: Sale, now: int) -> str:
@@ -45,7 +45,7 @@ def describe_per_share(parts: PriceDivision, supply: int) -> str:
 
 
 def describe_appraisal(appraisal: Appraisal) -> str:
-    fair, cure = dollars(appraisal.fair_usd6), dollars(appraisal.cure_usd6)
+    fair, cure = at_least(appraisal.fair_usd6), dollars(appraisal.cure_usd6)
     text = f"Keepers close no auction below {fair}, but anybody else can."
     if appraisal.is_floor:
         text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."
@@ -61,7 +61,7 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         for rank in sale.defaulted:
             yield f"Loan {rank} is in default: its agent can run `rackstream auction enforce`."
     if sale.stage(now) is Stage.BIDDING:
-        yield f"The next bid is at least {price(sale.min_bid_usd6)}."
+        yield f"The next bid is at least {at_least(sale.min_bid_usd6)}."
     if sale.division is not None and not sale.is_below_floor:
         name = "The price paid" if sale.is_sold else "The leading bid would pay"
         yield f"{name} {describe_division(sale.division)}."

@@ -10,7 +10,7 @@ from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.auctions.messages import describe_division, describe_stage
 from rackstream.features.auctions.reader import Sale, Stage, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
-from rackstream.formatting import SECONDS_A_DAY, dollars, price, utc
+from rackstream.formatting import SECONDS_A_DAY, at_least, dollars, price, utc
 from rackstream.types import Address
 
 _BINDING: Final = (
@@ -59,7 +59,7 @@ async def enforce(
         terms=[
             "Others can bid for 30 days. "
             + (
-                f"Nothing is sold unless a bid reaches the floor, {dollars(sale.floor_usd6)}."
+                f"Nothing is sold unless a bid reaches the floor, {at_least(sale.floor_usd6)}."
                 if bid_usd6 < sale.floor_usd6
                 else "Without a higher bid, you buy the cluster."
             ),

@@ -23,7 +23,7 @@ from rackstream.config_files import (
     sha256_of,
     text_in,
 )
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.attestation.promise import check_chips, split_name
 from rackstream.domain.signing.codec import parse_address, parse_digest, parse_uint, to_hex
 from rackstream.domain.signing.hashing import hash_leaf
@@ -305,7 +305,7 @@ def _forecast(section: object, gpu_model: str, problems: Problems) -> Forecast |
 
 
 def _authorised_shares(document: Mapping[str, Any]) -> int:
-    amount = parse_amount(document.get("authorisedShares"), "authorisedShares")
+    amount = parse_millionths(document.get("authorisedShares"), "authorisedShares")
     if not UNIT <= amount <= _MAX_SHARES:
         raise Incoherent(
             f"authorisedShares is {shares(amount)}, must be 1 to {shares(_MAX_SHARES)}",

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from rackstream.config_files import Problems, check_keys, sha256_of
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.revenue.repayment_tables import equal_parts, level_payments, max_payment_bps
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
@@ -373,7 +373,7 @@ def _charter(
 
 
 def _holding(given: Mapping[str, Any], field: str, maximum: int) -> int:
-    amount = parse_amount(given.get(field, 0), field)
+    amount = parse_millionths(given.get(field, 0), field)
     _require(field, amount, 0, maximum or 2**64 - 1, shares)
     return amount
 
@@ -446,11 +446,11 @@ def _value(given: Mapping[str, Any], field: str, section: str = "[offering]") ->
 
 def _dollars(given: Mapping[str, Any], field: str, section: str = "[offering]") -> int:
     value = _value(given, field, section)
-    return DOLLARS.parse(value, field) if "$" in str(value) else parse_amount(value, field)
+    return DOLLARS.parse(value, field) if "$" in str(value) else parse_millionths(value, field)
 
 
 def _whole_shares(given: Mapping[str, Any], field: str, maximum: int) -> int:
-    amount = parse_amount(_value(given, field), field)
+    amount = parse_millionths(_value(given, field), field)
     if amount % SHARE:
         raise Malformed(field, given[field], "a number of whole shares")
     _require(field, amount // SHARE, 1, maximum)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any, Final
 
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import Incoherent, Malformed, OutOfRange
 from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, duration, price
@@ -45,7 +45,7 @@ class Unit:
         if self is DOLLARS and _THOUSANDS.fullmatch(number):
             # A single comma is ambiguous in rates. In totals it separates thousands.
             number = number.replace(",", "")
-        exact = Fraction(parse_amount(number, key), UNIT) * size
+        exact = Fraction(parse_millionths(number, key), UNIT) * size
         if exact.denominator != 1:
             raise Malformed(key, value, f"a multiple of {self.show(1)}")
         return exact.numerator

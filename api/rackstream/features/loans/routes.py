@@ -31,12 +31,12 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.loans.reader.vehicles import find_call, spare_of
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.features.offerings.contract import Vehicle
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.formatting import SECONDS_A_DAY, cents
 from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed
+from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed, wallet_answer
 from rackstream.types import ClusterId
 
 routes: Final = Routes(
@@ -131,6 +131,24 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
     with typed():
         usd6, number = parse_dollars(dollars, "The amount"), parse_whole(rank, "The loan")
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
+
+
+@routes.wallet("/loan-quote")
+async def get_loan_quote(
+    request: Request, clusters: str, dollars: str, rank: str = "1"
+) -> Response:
+    """Return what a loan would bring while the user types."""
+    site = site_of(request)
+    with typed():
+        usd6 = parse_dollars(dollars, "The amount")
+        number = parse_whole(rank, "The loan")
+    reading = await site.get(ChainReader).latest()
+    found = await site.get(LoanCache).loans(reading, parse_clusters(clusters)[0])
+    loan = dict(enumerate(found.loans if found else (), start=1)).get(number)
+    if loan is None or not loan.lendable_usd6:
+        raise TransactionRefused("This loan takes no money now.", value=rank)
+    back = cents(back_usd6(loan, usd6))
+    return wallet_answer(text=f"For {cents(usd6)}, you get about {back} if it is repaid.")
 
 
 @routes.api("/v1/clusters/{id}/loans", "List a cluster's loans", 404)

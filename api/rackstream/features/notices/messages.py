@@ -28,7 +28,7 @@ from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.reporters.bonds import Bonds
 from rackstream.features.votes.messages import describe_objection, short_id
 from rackstream.features.votes.reader import Votes
-from rackstream.formatting import UNIT, dollars, percent, price, utc
+from rackstream.formatting import UNIT, at_least, dollars, percent, price, utc
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
 _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
@@ -290,7 +290,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
     outcome = f"and the leading bid of {bid} would leave holders {each}"
     if sale.is_below_floor:
-        outcome = f"but needs a bid of {price(floor)}, the floor, and only {bid} is bid"
+        outcome = f"but needs a bid of {at_least(floor)}, the floor, and only {bid} is bid"
     text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."
     since = sale.bids[-1].at
     yield Notice(

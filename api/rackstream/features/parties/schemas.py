@@ -18,7 +18,7 @@ class OperatorRecord(Model):
     holders_usd6: BigInteger = Field(description="Assigned to holders, from income of any kind.")
     customers_usd6: BigInteger = Field(description="Income from unrelated customers on chain.")
     related_usd6: BigInteger
-    reported_usd6: BigInteger = Field(description="Income that officers paid in from outside.")
+    reported_usd6: BigInteger = Field(description="Reported as earned outside the platform.")
     defaults: int = Field(description="Clusters that are in default, or were auctioned for one.")
     dismissals: int = Field(description="Resignations count too.")
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import Plan, Step
+from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Log
 from rackstream.errors import Conflict, ContractReverted
@@ -51,6 +51,7 @@ async def plan_dues(
     if account is None:
         return Plan(terms=["Only income is claimed: other payments cannot be read at the moment."])
     steps, terms = list[Step](), []
+    usd6 = 0
     for due in account.dues:
         if cluster_ids is not None and due.cluster_id not in (None, *cluster_ids):
             continue
@@ -62,7 +63,8 @@ async def plan_dues(
             terms.append(f"{price(due.usd6)} ({due.kind}) cannot be paid now. {reason}")
         else:
             steps += plan.steps
-    return Plan(steps, terms)
+            usd6 += due.usd6
+    return Plan(steps, terms, summary=Summary("Claim", usd6))
 
 
 def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:

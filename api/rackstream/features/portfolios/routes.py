@@ -12,7 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 from fastapi import Query, Request, Response
 from starlette.exceptions import HTTPException
 
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Conflict, InvalidInput, NotFound, TransactionRefused
@@ -102,14 +102,18 @@ async def get_claim(request: Request, address: str, clusters: str) -> Response:
     accounts = site.get(PortfolioReader).accounts
     dues = await plan_dues(accounts, reading, owner, cluster_ids, _CLAIM_SECONDS)
     try:
-        income = (await plan_claim(site.platform, owner, cluster_ids)).steps
+        income = await plan_claim(site.platform, owner, cluster_ids)
     except TransactionRefused as refusal:
         if not dues.steps:
             raise TransactionRefused(" ".join([*dues.terms, refusal.message])) from None
-        income = ()
-    steps = [*dues.steps, *income]
+        income = Plan()
+    steps = [*dues.steps, *income.steps]
+    total_usd6 = sum(part.summary.usd6 for part in (dues, income) if part.summary)
+    # One step's own sentence already has the total.
+    payments = [(f"Payment {number}", step.text) for number, step in enumerate(steps, start=1)]
+    summary = Summary("Claim in total", total_usd6, payments) if len(steps) > 1 else None
     later = ["You sign each payment in turn."] if len(steps) > 1 and not is_batch(request) else ()
-    return await next_step(request, Plan(steps, dues.terms, later=later))
+    return await next_step(request, Plan(steps, dues.terms, later=later, summary=summary))
 
 
 @routes.wallet("/purchase")

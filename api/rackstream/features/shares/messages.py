@@ -121,8 +121,7 @@ _NOT_FROZEN: Final = (
 REVERTS: Final[Reverts] = {
     "ERC7943CannotSend": "{account} cannot send shares: it was blocked after its key was lost.",
     "ERC7943CannotReceive": (
-        "{account} cannot receive shares: it is not admitted as an investor, or no longer. "
-        + HOW_TO_APPLY
+        "{account} cannot receive shares: it is not admitted as an investor. " + HOW_TO_APPLY
     ),
     "ERC7943CannotTransfer": "{amount:shares} shares cannot move from {from} to {to}.",
     "ERC7943InsufficientUnfrozenBalance": (

@@ -13,6 +13,7 @@ from fastapi import Request, Response
 
 from rackstream.chain.plan import Plan
 from rackstream.chain.simulation import simulate
+from rackstream.domain.amounts import names_dollars, names_shares
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, ClusterReading
 from rackstream.features.income.sources import PayerReader
@@ -105,7 +106,9 @@ def _order(request: Request) -> Order:
     """Parse an order from the trade form's fields. An amount such as "$500" overrides `unit`."""
     field = defaultdict(str, request.query_params)
     amount = field["amount"]
-    is_in_dollars = "$" in amount or (field["unit"] == "dollars" and "share" not in amount)
+    is_in_dollars = names_dollars(amount) or (
+        field["unit"] == "dollars" and not names_shares(amount)
+    )
     if field["side"] not in ("buy", "sell"):
         raise TradeRefused("Choose whether to buy or to sell.", value=field["side"])
     with typed():

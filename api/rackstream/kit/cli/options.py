@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -43,14 +44,22 @@ class SixDecimals(click.ParamType):
         self._is_dollars = is_dollars
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        from rackstream.domain.amounts import parse_amount, parse_quantity
+        from rackstream.domain.amounts import has_one_comma, is_total, parse_amount, parse_quantity
         from rackstream.errors import Malformed
 
-        parse = parse_amount if self._is_dollars else parse_quantity
+        if isinstance(value, int):
+            return value
+        is_price = param is None or not any(map(is_total, param.opts))
         try:
-            return value if isinstance(value, int) else parse(value, "amount")
+            if self._is_dollars:
+                amount = parse_amount(value, "amount", is_price=is_price)
+            else:
+                amount = parse_quantity(value, "amount")
         except Malformed as error:
             self.fail(error.message, param, ctx)
+        if has_one_comma(str(value)):
+            click.echo(f"{value} is read as {Decimal(amount) / 10**6:f}.", err=True)
+        return amount
 
 
 SHARES: Final = SixDecimals(is_dollars=False)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from rackstream.domain.amounts import parse_amount, parse_quantity
+from rackstream.domain.amounts import parse_amount, parse_quantity, without_dollars
 from rackstream.errors import Malformed
 from rackstream.formatting import UNIT
 
@@ -32,12 +32,12 @@ def _without_units(text: str, *units: str) -> str:
 
 def parse_dollars(text: str, field: str) -> int:
     """Parse an amount of dollars, and return it in 10⁻⁶ dollars."""
-    return parse_amount(bare_number(text), field)
+    return parse_amount(bare_number(without_dollars(text)), field)
 
 
 def parse_price(text: str, field: str) -> int:
     """Parse a share's price. "1,050" is refused: $1.05 and $1,050 are both plausible."""
-    return parse_amount(_without_units(text, "a share", "each"), field)
+    return parse_amount(_without_units(text, "a share", "each"), field, is_price=True)
 
 
 def parse_shares(text: str, field: str) -> int:

@@ -122,6 +122,7 @@ FILTERS = {
     "shares": formatting.shares,
     "price": price,
     "money": money,
+    "at_least": formatting.at_least,
     "cents": formatting.cents,
     "rate": rate,
     "percent": percent,

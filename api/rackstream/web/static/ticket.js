@@ -9,7 +9,8 @@
   /** The server's answers, as text: { dollars, shares, position }. */
   let own = {};
 
-  const numberOf = (text) => Number(text.replace(/[$,]|shares?/g, ''));
+  /** Reads a balance as the server writes it. */
+  const numberOf = (text) => Number(text.replace(/[$,]/g, ''));
   const query = (clusters, fields) => new URLSearchParams({ clusters, ...fields, since: new URLSearchParams(location.search).get('since') ?? '' });
 
   const showOwn = () => {
@@ -29,19 +30,14 @@
     showOwn();
   };
 
-  /** An order's total comes from the server. The other tickets have a fixed factor. */
+  /** Only the server reads what was typed. */
   const showTotal = async (form) => {
-    const fields = fieldsOf(form), output = form.querySelector('output'), { factor, text } = output.dataset;
+    const fields = fieldsOf(form), output = form.querySelector('output');
     const typed = form.querySelector('.field input').value;
-    if (form.dataset.sign !== 'order') {
-      const total = numberOf(typed) * factor;
-      output.textContent = total > 0 ? text.replace('#', () => total.toLocaleString('en', { style: 'currency', currency: 'USD' })) : '';
-      return;
-    }
     const isCurrent = () => JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
     await wallet.pause(TYPING_MS);
     if (!isCurrent()) return;
-    const quote = typed && await ask(`/portfolio/${address() ?? NOBODY}/quote?${query(form.dataset.clusters, fields)}`).then((answer) => answer.text, wordsOf);
+    const quote = typed && await ask(`/portfolio/${address() ?? NOBODY}/${output.dataset.quote ?? 'quote'}?${query(form.dataset.clusters, fields)}`).then((answer) => answer.text, wordsOf);
     if (isCurrent()) output.textContent = quote;
   };
 

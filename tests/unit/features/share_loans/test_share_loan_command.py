@@ -112,7 +112,7 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(place):
     [
         ("ben", 80, "buyer would hold 80 shares", [100 * SHARE]),
         ("cy", 320, "greatest holding of 1,200", [300 * SHARE]),
-        ("mira", 100, "buyer is not attested", []),
+        ("mira", 100, "buyer is not admitted", []),
     ],
 )
 def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_accepts(

@@ -93,7 +93,7 @@ def test_take__not_confirmed__sends_nothing(place, monkeypatch):
         ("ada", {"price_usd6": 300 * USD}, "ben", 400, "the buyer has", [166_666_666]),
         ("ben", {"is_sale": False, "shares": 10**9}, "cy", 950, "seller has", [900 * SHARE]),
         ("ada", {"min_shares": 350 * SHARE}, "cy", 350, r"holding of 1,200\.$", []),
-        ("ada", {}, "mira", 100, "buyer is not attested", []),
+        ("ada", {}, "mira", 100, "buyer is not admitted", []),
     ],
 )
 def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_accepts(

@@ -11,7 +11,7 @@ from typing import Final
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.contracts import At, CapitalProceeds, ClusterShare, HolderDesk, Stablecoin
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, Log
 from rackstream.concurrency import map_concurrently
@@ -48,6 +48,7 @@ class Claims:
     refusals: Mapping[ClusterId, ContractReverted]
     postponed: int
     """The number of clusters that have income to claim, but did not fit into this claim."""
+    usd6: int
 
 
 async def find_claims(
@@ -95,7 +96,7 @@ async def find_claims(
             if len(chosen) == 1
             else platform.get(HolderDesk).step("claimMany", owner, chosen, text=text)
         )
-    return Claims(steps, refusals, len(waiting))
+    return Claims(steps, refusals, postponed=len(waiting), usd6=sum(due.values()))
 
 
 async def plan_claim(platform: Platform, owner: Address, cluster_ids: Sequence[ClusterId]) -> Plan:
@@ -115,7 +116,7 @@ async def plan_claim(platform: Platform, owner: Address, cluster_ids: Sequence[C
         text += f" Claim again for the other {claims.postponed}."
     if claims.refusals:
         text += f" {cannot_pay(claims.refusals)}"
-    return Plan.of(replace(step, text=text))
+    return Plan([replace(step, text=text)], summary=Summary("Claim", claims.usd6))
 
 
 async def plan_assigned_claims(
