@@ -75,7 +75,7 @@ _SETTLED = frozenset({Verdict.DONE, Verdict.NOT_NEEDED, Verdict.REFUSED, Verdict
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class BatchReply:
     """A reporter's response to a batch, and what the agent should do next.
 
     Attributes:
@@ -92,24 +92,24 @@ class Answer:
     spread_ms: int = 0
 
 
-def read_answer(status: int, body: bytes) -> Answer:
+def read_answer(status: int, body: bytes) -> BatchReply:
     """Decide from a reporter's HTTP response whether a batch is done, refused or retried."""
     problem = _problem(body)
     if status in _ACCEPTED:
         spread = problem.get("spreadMs")
         spread_ms = min(max(spread, 0), MAX_SPREAD_MS) if isinstance(spread, int) else 0
-        return Answer(Verdict.DONE, status, "", spread_ms=spread_ms)
+        return BatchReply(Verdict.DONE, status, "", spread_ms=spread_ms)
     reason = str(
         problem.get("detail") or problem.get("title") or body[:200].decode(errors="replace")
     )
     if problem.get("code") == NotMeasuredYet.code:
-        return Answer(Verdict.NOT_NEEDED, status, reason)
+        return BatchReply(Verdict.NOT_NEEDED, status, reason)
     if problem.get("code") == InTheFuture.code or status in _SOON:
-        return Answer(Verdict.SOON, status, reason)
+        return BatchReply(Verdict.SOON, status, reason)
     if status in _FINAL:
-        return Answer(Verdict.REFUSED, status, reason)
+        return BatchReply(Verdict.REFUSED, status, reason)
     verdict = Verdict.LATER if 400 <= status < 500 else Verdict.SOON
-    return Answer(verdict, status, reason, _unregistered(problem))
+    return BatchReply(verdict, status, reason, _unregistered(problem))
 
 
 def _problem(body: bytes) -> Mapping[str, object]:
@@ -207,7 +207,7 @@ class Sender:
                 tries, skipped = 0, delivery.sequence
             await asyncio.sleep(wait)
 
-    def _log_failure(self, delivery: Delivery, answer: Answer, tries: int) -> None:
+    def _log_failure(self, delivery: Delivery, answer: BatchReply, tries: int) -> None:
         """Log after 1, 2, 4, 8, … tries, so that a failed reporter does not fill the log."""
         if tries & (tries - 1) == 0:
             _log.warning(
@@ -220,7 +220,7 @@ class Sender:
                 undelivered=self.outbox.undelivered(delivery.reporter),
             )
 
-    async def _send(self, delivery: Delivery) -> Answer:
+    async def _send(self, delivery: Delivery) -> BatchReply:
         try:
             response = await self.client.post(
                 delivery.reporter + SAMPLES_PATH,
@@ -228,18 +228,18 @@ class Sender:
                 headers={"Content-Type": "application/json"},
             )
         except httpx.HTTPError as error:
-            return Answer(Verdict.SOON, 0, reason_of(error))
+            return BatchReply(Verdict.SOON, 0, reason_of(error))
         return read_answer(response.status_code, response.content)
 
-    async def _replace(self, delivery: Delivery, answer: Answer, gpu: GpuId) -> Answer:
+    async def _replace(self, delivery: Delivery, answer: BatchReply, gpu: GpuId) -> BatchReply:
         """Replace the batch by one without `gpu`, if most reporters reject that GPU."""
         try:
             is_replaced = await self.unregistered_gpus.leave_out(gpu, delivery)
         except OutboxUnavailable as error:
-            return Answer(Verdict.SOON, answer.status, error.message)
+            return BatchReply(Verdict.SOON, answer.status, error.message)
         return replace(answer, verdict=Verdict.REPLACED) if is_replaced else answer
 
-    def _settle(self, delivery: Delivery, answer: Answer) -> Answer:
+    def _settle(self, delivery: Delivery, answer: BatchReply) -> BatchReply:
         """Record the answer in the outbox. If that fails, return an answer that causes a retry."""
         try:
             if answer.verdict in (Verdict.DONE, Verdict.NOT_NEEDED):
@@ -248,7 +248,7 @@ class Sender:
                 return answer
             self.outbox.refused(delivery.reporter, delivery.sequence, answer.status, answer.reason)
         except OutboxUnavailable as error:
-            return Answer(Verdict.SOON, answer.status, error.message)
+            return BatchReply(Verdict.SOON, answer.status, error.message)
         _log.error(
             "batch rejected",
             reporter=delivery.reporter,
@@ -258,7 +258,7 @@ class Sender:
         )
         return answer
 
-    def _log_start(self, delivery: Delivery, answer: Answer) -> None:
+    def _log_start(self, delivery: Delivery, answer: BatchReply) -> None:
         """Log once that a reporter does not need samples yet."""
         if answer.verdict is Verdict.DONE:
             self._early.discard(delivery.reporter)

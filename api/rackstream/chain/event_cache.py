@@ -17,19 +17,16 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 from platformdirs import user_cache_path
 
-from rackstream.chain.block_time import SETTLED
+from rackstream.chain.block_time import SETTLED, Span
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.log_reader import MAX_ADDRESSES, WINDOW_BLOCKS, LogFilter
-from rackstream.chain.views import Log
+from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainError, NodeRefused, Unavailable
 from rackstream.types import Address
-
-if TYPE_CHECKING:
-    from rackstream.chain.client import ChainClient
 
 _ALIGNED_BLOCKS: Final = 256
 """The cached range is extended in steps of this many blocks, not with every new block."""
@@ -64,6 +61,23 @@ CREATE TABLE IF NOT EXISTS facts (
 _INSERT_LOG: Final = "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 
 
+class EventSource(Protocol):
+    """What the cache needs of a chain's client. `newest` is -1 until a block has been read."""
+
+    @property
+    def newest(self) -> int: ...
+
+    async def block(self, which: int | str = "latest") -> Block: ...
+
+    async def blocks_in(self, span: Span, /) -> int: ...
+
+    async def code_at(self, address: Address, at: int | str = "latest") -> bytes: ...
+
+    async def read_logs(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]: ...
+
+
 def path_of(deployment: Deployment) -> Path:
     origin = deployment.origin.tx_hash[2:18] if deployment.origin else "none"
     return user_cache_path("rackstream") / f"events-1-{deployment.chain_id}-{origin}.sqlite"
@@ -81,7 +95,7 @@ class EventCache:
     there are too many. The callback `say` receives progress messages."""
 
     def __init__(
-        self, client: ChainClient, deployment: Deployment, say: Callable[[str], None]
+        self, client: EventSource, deployment: Deployment, say: Callable[[str], None]
     ) -> None:
         assert deployment.origin is not None
         self._client = client

@@ -71,7 +71,8 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     members = [member.address for member in known.members]
     previous = await registry.read("operatorOf", ensure_key(config.keys, "reporter"))
     # An operator that was left out of a set stays out, unless it is the owner's new account.
-    if is_own and not known.scheduled and (not members or owner != previous in members):
+    replaces_member = owner != previous and previous in members
+    if is_own and not known.scheduled and (not members or replaces_member):
         following = [owner if member == previous else member for member in members] or [owner]
         await run.send(await reporters.schedule_set(platform, owner, following))
     if is_own and not members:

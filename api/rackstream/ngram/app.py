@@ -23,7 +23,14 @@ from rackstream.domain.payments.tokenizer import count_tokens
 from rackstream.errors import InvalidInput, NotFound, Oversized
 from rackstream.ngram.embedding import embed
 from rackstream.ngram.model import NgramModel
-from rackstream.ngram.responses import MODEL, Answer, Kind, embeddings_body, models_body, to_json
+from rackstream.ngram.responses import (
+    MODEL,
+    Generation,
+    Kind,
+    embeddings_body,
+    models_body,
+    to_json,
+)
 from rackstream.ngram.schemas import (
     DEFAULT_DIMENSIONS,
     ChatRequest,
@@ -111,7 +118,9 @@ class Service:
             stop=parsed.stops,
             ignore_end=parsed.ignore_eos,
         )
-        answer = Answer(kind, secrets.token_hex(16), self._clock.now(), prompt_tokens, completion)
+        answer = Generation(
+            kind, secrets.token_hex(16), self._clock.now(), prompt_tokens, completion
+        )
         if parsed.stream:
             pieces, end = answer.events(includes_usage=parsed.includes_usage)
             return EventStream(pieces, end, self._tokens_per_second)

@@ -32,7 +32,7 @@ def to_json(data: object) -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class Generation:
     """A generated completion, which can be encoded as an OpenAI response or event stream.
 
     Attributes:

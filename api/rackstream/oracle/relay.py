@@ -35,7 +35,7 @@ _PARALLEL_REQUESTS: Final = 4
 _TIMEOUT_SECONDS: Final = 20.0
 
 
-class Answer(NamedTuple):
+class RelayedResponse(NamedTuple):
     status: int
     body: bytes
 
@@ -46,14 +46,14 @@ class Relay:
     def __init__(self, reporter: str, client: httpx.AsyncClient | None = None) -> None:
         self._reporter = reporter.rstrip("/")
         self._client = client or httpx.AsyncClient(timeout=_TIMEOUT_SECONDS)
-        self._queue: deque[tuple[bytes, asyncio.Future[Answer]]] = deque()
+        self._queue: deque[tuple[bytes, asyncio.Future[RelayedResponse]]] = deque()
         self._waiting_bytes = 0
         self._has_batches = asyncio.Event()
 
-    async def submit(self, body: bytes) -> Answer:
+    async def submit(self, body: bytes) -> RelayedResponse:
         """Queue a batch for forwarding, and return the reporter's answer. Raises Overloaded."""
         with self._waiting(body):
-            answer: asyncio.Future[Answer] = asyncio.Future()
+            answer: asyncio.Future[RelayedResponse] = asyncio.Future()
             # In valid JSON, a line break is white space. An empty line would not be counted.
             self._queue.append((body.replace(b"\n", b"\r") or b" ", answer))
             self._has_batches.set()
@@ -90,8 +90,8 @@ class Relay:
                 request = requests.create_task(self._pass_on(self._take()))
                 request.add_done_callback(lambda _: free.release())
 
-    def _take(self) -> list[tuple[bytes, asyncio.Future[Answer]]]:
-        taken: list[tuple[bytes, asyncio.Future[Answer]]] = []
+    def _take(self) -> list[tuple[bytes, asyncio.Future[RelayedResponse]]]:
+        taken: list[tuple[bytes, asyncio.Future[RelayedResponse]]] = []
         size = 0
         while self._queue and len(taken) < MAX_BULK_BATCHES:
             if (size := size + len(self._queue[0][0]) + 1) > MAX_BULK_BYTES:
@@ -101,31 +101,35 @@ class Relay:
             self._has_batches.clear()
         return taken
 
-    async def _pass_on(self, taken: Sequence[tuple[bytes, asyncio.Future[Answer]]]) -> None:
+    async def _pass_on(
+        self, taken: Sequence[tuple[bytes, asyncio.Future[RelayedResponse]]]
+    ) -> None:
         try:
             answers = await self._send([body for body, _ in taken])
         except (httpx.HTTPError, ValueError, KeyError, TypeError) as error:
             # Never refuse for good: agents would drop batches that the reporter has not seen.
             problem = problem_members(self._unavailable(reason_of(error)))
-            answers = [Answer(HTTPStatus.SERVICE_UNAVAILABLE, json.dumps(problem).encode())]
+            answers = [
+                RelayedResponse(HTTPStatus.SERVICE_UNAVAILABLE, json.dumps(problem).encode())
+            ]
             answers *= len(taken)
         for (_, waiting), answer in zip(taken, answers, strict=True):
             if not waiting.done():
                 waiting.set_result(answer)
 
-    async def _send(self, bodies: Sequence[bytes]) -> list[Answer]:
+    async def _send(self, bodies: Sequence[bytes]) -> list[RelayedResponse]:
         url = self._reporter + "/v1/samples"
         response = await self._client.post(url + "/bulk", content=b"\n".join(bodies))
         if response.status_code == HTTPStatus.NOT_FOUND:
             # A reporter of an earlier release takes one batch a request.
             singly = [await self._client.post(url, content=body) for body in bodies]
-            return [Answer(answer.status_code, answer.content) for answer in singly]
+            return [RelayedResponse(answer.status_code, answer.content) for answer in singly]
         if response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
-            return [Answer(response.status_code, response.content)] * len(bodies)
+            return [RelayedResponse(response.status_code, response.content)] * len(bodies)
         lines = response.raise_for_status().content.splitlines()
         if len(lines) != len(bodies):
             raise ValueError(f"{len(lines)} answers to {len(bodies)} batches")
-        return [Answer(HTTPStatus(json.loads(line)["status"]), line) for line in lines]
+        return [RelayedResponse(HTTPStatus(json.loads(line)["status"]), line) for line in lines]
 
     def _unavailable(self, reason: str) -> UpstreamUnavailable:
         return UpstreamUnavailable(f"the reporter at {host_of(self._reporter)} failed: {reason}")

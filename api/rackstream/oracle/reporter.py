@@ -116,76 +116,110 @@ class Reporter:
         self._client = ChainClient.for_deployment(
             deployment, *settings.rpc_urls, on_switch=self._switched, is_following=True
         )
-        platform = Platform(self._client, deployment)
-        self._watch = watch = ChainWatch(platform)
-        self._clock: Clock = NewestBlockClock(watch) if settings.uses_chain_clock else SystemClock()
-        clock = self._clock
-        database = Database(database_url)
-        self._http, self._peers = connect(settings.peers, signer.address, settings.peer_timeout_s)
+        self._platform = Platform(self._client, self._deployment)
+        self._watch = ChainWatch(self._platform)
+        self._clock: Clock = (
+            NewestBlockClock(self._watch) if settings.uses_chain_clock else SystemClock()
+        )
+        self._database = Database(database_url)
+        self._http, self._peers = connect(settings.peers, self.address, settings.peer_timeout_s)
         self._directory = Directory(self._client, oracle_at, settings.platform_url)
         first_sharded = schedule.first_sharded_epoch() or UINT32_MAX
-        removals = HistoryStore(database, first_sharded * EPOCH_MS)
-        batches = ArchivedBatches(database, removals, archive, self.metrics.archive_failed)
-        self.batches = batches
-        self.agreements = agreements = AgreementStore(database)
-        reports = ReportStore(database)
-        report_domain = oracle_domain(chain_id, oracle_at)
-
+        self._removals = HistoryStore(self._database, first_sharded * EPOCH_MS)
+        self.batches = ArchivedBatches(
+            self._database, self._removals, archive, self.metrics.archive_failed
+        )
+        self.agreements = AgreementStore(self._database)
+        self._reports = ReportStore(self._database)
+        self._report_domain = oracle_domain(chain_id, oracle_at)
+        self._agent_domain = agent_domain(chain_id, oracle_at)
         self._workers = Workers()
-        self.manifests = Manifests(watch, GpuSetStore(database), clock, self._workers)
+        self._is_started = False
+        # Why the database cannot be used yet.
+        self._start_failure: RackstreamError | None = NotStarted("not connected yet")
+
+        # Each part uses those before it.
+        self._build_intake()
+        self._build_attestation(signer)
+        self._build_evidence()
+        self._build_transmission(transmitter)
+        self._build_quorum(signer)
+        self._build_queries()
+        self._build_records(signer, archive)
+        self._connect_wake_ups()
+        self._build_monitoring()
+
+    def _build_intake(self) -> None:
+        """Build the parts that receive manifests and samples."""
+        self.manifests = Manifests(
+            self._watch, GpuSetStore(self._database), self._clock, self._workers
+        )
         self.ingest = Ingest(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
-            store=CommitStore(database),
-            domain=agent_domain(chain_id, oracle_at),
+            store=CommitStore(self._database),
+            domain=self._agent_domain,
             workers=self._workers,
         )
-        self.epoch_batches = EpochBatches(clock=clock, manifests=self.manifests, store=batches)
-        self.proofs = ProofStore(database)
+        self.epoch_batches = EpochBatches(
+            clock=self._clock, manifests=self.manifests, store=self.batches
+        )
+        self._manifest_exchange = ManifestExchange(
+            watch=self._watch,
+            manifests=self.manifests,
+            peers=self._current_peers,
+        )
+
+    def _build_attestation(self, signer: SigningAccount) -> None:
+        """Build the parts that verify the proofs of attested GPUs."""
+        self.proofs = ProofStore(self._database)
         history = ChipHistory(
-            platform,
+            self._platform,
             lambda cluster_id, root: known_roster(
                 self.manifests, self._current_peers(), cluster_id, root
             ),
         )
         self.proof_intake = ProofIntake(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             history=history,
             roster_at=self.manifests.roster,
             store=self.proofs,
-            schedule=schedule,
+            schedule=self.schedule,
             workers=self._workers,
             signer=signer,
-            domain=agent_domain(chain_id, oracle_at),
+            domain=self._agent_domain,
         )
         self.admissions = Admissions(
-            watch=watch, history=history, store=self.proofs, schedule=schedule
+            watch=self._watch, history=history, store=self.proofs, schedule=self.schedule
         )
-        self.closed_shards = ClosedShardStore(database)
+
+    def _build_evidence(self) -> None:
+        """Build the parts that turn an hour's samples into figures."""
+        self.closed_shards = ClosedShardStore(self._database)
         self.shard_closer = ShardCloser(
             manifests=self.manifests,
-            batches=batches,
+            batches=self.batches,
             store=self.closed_shards,
             admissions=self.admissions,
-            schedule=schedule,
+            schedule=self.schedule,
             workers=self._workers,
         )
         self.listed_evidence = ListedEvidence(
-            watch=watch,
+            watch=self._watch,
             manifests=self.manifests,
-            store=batches,
+            store=self.batches,
             ingest=self.ingest,
-            schedule=schedule,
+            schedule=self.schedule,
         )
         self.sharded_evidence = ShardedEvidence(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
             closer=self.shard_closer,
             epoch_batches=self.epoch_batches,
-            batches=batches,
+            batches=self.batches,
             store=self.closed_shards,
             ingest=self.ingest,
             admissions=self.admissions,
@@ -194,166 +228,176 @@ class Reporter:
             ),
         )
         self._preparation = Preparation(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
             epoch_batches=self.epoch_batches,
             closer=self.shard_closer,
             evidence=self.evidence,
-            store=batches,
-            schedule=schedule,
+            store=self.batches,
+            schedule=self.schedule,
             workers=self._workers,
         )
-        self._manifest_exchange = ManifestExchange(
-            watch=watch,
-            manifests=self.manifests,
-            peers=self._current_peers,
+
+    def _build_transmission(self, transmitter: SigningAccount) -> None:
+        """Build the parts that send agreed reports to the chain."""
+        self._runtime = Runtime(
+            self._settings,
+            transmitter,
+            self._client,
+            self._database,
+            self._clock,
+            self.metrics,
+            plan=lambda: planned_day(self._watch.oracle, self._watch.registry),
         )
+        self._transmitter = Transmitter(
+            watch=self._watch,
+            clock=self._clock,
+            agreements=self.agreements,
+            sender=self._runtime.sender,
+            finalizer=Finalizer(
+                account=self.address, watch=self._watch, clock=self._clock, store=self._reports
+            ),
+            confirmations=self._settings.depth,
+        )
+
+    def _build_quorum(self, signer: SigningAccount) -> None:
+        """Build the parts that agree on a report with the other reporters."""
         self.report_signer = ReportSigner(
             signer=signer,
-            domain=report_domain,
-            clock=clock,
-            store=agreements,
+            domain=self._report_domain,
+            clock=self._clock,
+            store=self.agreements,
             ingest=self.ingest,
         )
         self.equivocation_detector = EquivocationDetector(
-            watch=watch,
-            clock=clock,
-            store=SignedReportStore(database),
+            watch=self._watch,
+            clock=self._clock,
+            store=SignedReportStore(self._database),
             peers=self._current_peers,
-            domain=report_domain,
+            domain=self._report_domain,
             metrics=self.metrics,
         )
         self._rules_watch = RulesWatch(
-            schedule=schedule,
-            clock=clock,
+            schedule=self.schedule,
+            clock=self._clock,
             peers=self._current_peers,
             metrics=self.metrics,
         )
-        self._runtime = Runtime(
-            settings,
-            transmitter,
-            self._client,
-            database,
-            clock,
-            self.metrics,
-            plan=lambda: planned_day(watch.oracle, watch.registry),
-        )
-        self._transmitter = Transmitter(
-            watch=watch,
-            clock=clock,
-            agreements=agreements,
-            sender=self._runtime.sender,
-            finalizer=Finalizer(account=signer.address, watch=watch, clock=clock, store=reports),
-            confirmations=settings.depth,
-        )
         self.proposal_validator = ProposalValidator(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
             epoch_batches=self.epoch_batches,
             evidence=self.evidence,
-            schedule=schedule,
+            schedule=self.schedule,
             report_signer=self.report_signer,
             equivocation_detector=self.equivocation_detector,
             peers=self._peers,
-            domain=report_domain,
+            domain=self._report_domain,
             metrics=self.metrics,
         )
         self._proposer = Proposer(
-            account=signer.address,
-            watch=watch,
-            clock=clock,
+            account=self.address,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
             epoch_batches=self.epoch_batches,
             evidence=self.evidence,
-            schedule=schedule,
+            schedule=self.schedule,
             report_signer=self.report_signer,
             equivocation_detector=self.equivocation_detector,
-            store=agreements,
+            store=self.agreements,
             transmitter=self._transmitter,
             peers=self._peers,
-            domain=report_domain,
+            domain=self._report_domain,
             metrics=self.metrics,
         )
+
+    def _build_queries(self) -> None:
+        """Build the parts that follow posted reports, and answer questions."""
         self._report_indexer = ReportIndexer(
-            watch=watch,
-            clock=clock,
-            store=reports,
-            agreements=agreements,
+            watch=self._watch,
+            clock=self._clock,
+            store=self._reports,
+            agreements=self.agreements,
             manifests=self.manifests,
             evidence=self.evidence,
             equivocation_detector=self.equivocation_detector,
             peers=self._current_peers,
             metrics=self.metrics,
-            confirmations=settings.depth,
-            first_block=deployment.contracts["MetricsOracle"].block,
+            confirmations=self._settings.depth,
+            first_block=self._deployment.contracts["MetricsOracle"].block,
         )
-        self.nodes = NodeQueries(clock=clock, manifests=self.manifests, store=batches)
+        self.nodes = NodeQueries(clock=self._clock, manifests=self.manifests, store=self.batches)
         self.time_series = TimeSeries(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
-            store=batches,
+            store=self.batches,
             closed_shards=self.closed_shards,
             admissions=self.admissions,
-            schedule=schedule,
+            schedule=self.schedule,
         )
         self.queries = ReportQueries(
-            watch=watch,
-            clock=clock,
+            watch=self._watch,
+            clock=self._clock,
             manifests=self.manifests,
             evidence=self.evidence,
-            batches=batches,
-            agreements=agreements,
-            reports=reports,
-            report_domain=report_domain,
+            batches=self.batches,
+            agreements=self.agreements,
+            reports=self._reports,
+            report_domain=self._report_domain,
         )
-        leases = LeaseReader(platform)
+        self.revenue_audit = RevenueAuditQuery(self._client, self._deployment)
+
+    def _build_records(self, signer: SigningAccount, archive: Archive | None) -> None:
+        """Build the parts that archive final hours, and sign statements for leases."""
+        leases = LeaseReader(self._platform)
         self._archivist = Archivist(
             archive=archive,
-            retention_days=settings.retention_days,
-            watch=watch,
-            clock=clock,
-            history=removals,
-            batches=batches,
+            retention_days=self._settings.retention_days,
+            watch=self._watch,
+            clock=self._clock,
+            history=self._removals,
+            batches=self.batches,
             closer=self.shard_closer,
             closed_shards=self.closed_shards,
             manifests=self.manifests,
-            reports=reports,
-            agreements=agreements,
+            reports=self._reports,
+            agreements=self.agreements,
             queries=self.queries,
             leases=leases,
             workers=self._workers,
             metrics=self.metrics,
         )
         self.lease_statements = LeaseStatements(
-            watch=watch,
+            watch=self._watch,
             reader=leases,
-            reports=reports,
+            reports=self._reports,
             queries=self.queries,
             evidence=self.evidence,
             signer=signer,
         )
         self._report_indexer.on_cleared = self.lease_statements.forget
-        self.revenue_audit = RevenueAuditQuery(self._client, deployment)
-        self._gauges = Gauges(
-            account=transmitter.address,
-            watch=watch,
-            clock=clock,
-            reports=reports,
-            metrics=self.metrics,
-        )
-        self._is_started = False
-        # Why the database cannot be used yet.
-        self._start_failure: RackstreamError | None = NotStarted("not connected yet")
+
+    def _connect_wake_ups(self) -> None:
         self.ingest.on_accepted(self._proposer.wake)
         for wake in (self._proposer.wake, self._transmitter.on_block, self._report_indexer.wake):
-            watch.on_block(wake)
-        self.metrics.max_fee.set(settings.max_fee_per_gas)
+            self._watch.on_block(wake)
+
+    def _build_monitoring(self) -> None:
+        self._gauges = Gauges(
+            account=self.transmitter,
+            watch=self._watch,
+            clock=self._clock,
+            reports=self._reports,
+            metrics=self.metrics,
+        )
+        self.metrics.max_fee.set(self._settings.max_fee_per_gas)
         self.metrics.expect_peers(self._peers, REASONS | {PeerUnavailable.code, BadSignature.code})
-        watch.on_block(lambda: self.metrics.block.set(watch.snapshot.block.number))
-        watch.on_block(lambda: self.metrics.base_fee.set(watch.snapshot.block.base_fee))
+        self._watch.on_block(lambda: self.metrics.block.set(self._watch.snapshot.block.number))
+        self._watch.on_block(lambda: self.metrics.base_fee.set(self._watch.snapshot.block.base_fee))
 
     async def run(self) -> None:
         """Run until cancelled. Raises the same errors as `Runtime.run`."""

@@ -4,10 +4,17 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar
+from typing import Any, ClassVar, overload
 
 from rackstream.chain.abi import ContractAbi, contract_abi
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts.view_names import (
+    AddressView,
+    BooleanView,
+    BytesView,
+    IntegerView,
+    TextView,
+)
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.plan import Step
 from rackstream.chain.views import (
@@ -49,6 +56,24 @@ class Contract:
     def step(self, function: str, *arguments: object, text: str) -> Step:
         """Build a plan's step that calls `function`. `text` describes it to the user."""
         return Step(self.address, self.encode(function, *arguments), text, function == "approve")
+
+    @overload
+    async def read(self, function: IntegerView, *arguments: object, block: At = ...) -> int: ...
+
+    @overload
+    async def read(self, function: BooleanView, *arguments: object, block: At = ...) -> bool: ...
+
+    @overload
+    async def read(self, function: AddressView, *arguments: object, block: At = ...) -> Address: ...
+
+    @overload
+    async def read(self, function: BytesView, *arguments: object, block: At = ...) -> bytes: ...
+
+    @overload
+    async def read(self, function: TextView, *arguments: object, block: At = ...) -> str: ...
+
+    @overload
+    async def read(self, function: str, *arguments: object, block: At = ...) -> Any: ...
 
     async def read(self, function: str, *arguments: object, block: At = "latest") -> Any:
         """Call a view function; returns its value, or a tuple if there are several."""

@@ -72,14 +72,7 @@ class TypedMessage:
     @property
     def struct_hash(self) -> Digest:
         """Hash the struct without its domain."""
-        words = [
-            value
-            if isinstance(value, bytes)
-            else value.to_bytes(32)
-            if isinstance(value, int)
-            else address_word(value)
-            for value in self.values
-        ]
+        words = [_encoded(value) for value in self.values]
         return keccak256(_type_hash(self.name, self.fields) + b"".join(words))
 
     @property
@@ -130,3 +123,11 @@ def oracle_domain(chain_id: int, metrics_oracle: Address) -> Eip712Domain:
 def reporter_registry_domain(chain_id: int, reporter_registry: Address) -> Eip712Domain:
     """The domain in which a reporter proves that it has its key. It must match the contract's."""
     return Eip712Domain("Rackstream ReporterRegistry", "1", chain_id, reporter_registry)
+
+
+def _encoded(value: bytes | int | Address) -> bytes:
+    if isinstance(value, bytes):
+        return value
+    if isinstance(value, int):
+        return value.to_bytes(32)
+    return address_word(value)

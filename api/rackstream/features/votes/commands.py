@@ -112,12 +112,12 @@ async def propose(
     """
     from rackstream.features.votes import plans
 
-    wanted: list[plans.Answer | plans.TrusteeRequest] = [
-        plans.Answer(call) for call in await requested_calls(run, cluster_id, changes)
+    wanted: list[plans.HoldersAnswer | plans.TrusteeRequest] = [
+        plans.HoldersAnswer(call) for call in await requested_calls(run, cluster_id, changes)
     ]
     for call_ids, agrees in ((agree, True), (object_to, False)):
         wanted += [
-            plans.Answer(await listed_call(run, cluster_id, id_), agrees) for id_ in call_ids
+            plans.HoldersAnswer(await listed_call(run, cluster_id, id_), agrees) for id_ in call_ids
         ]
     if trustee is not None:
         wanted.append(plans.TrusteeRequest(trustee, document or bytes(32)))

@@ -62,7 +62,7 @@ class VoteRefused(Conflict):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class HoldersAnswer:
     """The holders' consent or objection to a call that the Vehicle would execute."""
 
     call: VehicleCall
@@ -103,7 +103,7 @@ async def propose(
     platform: Platform,
     proposer: Address,
     cluster_id: int,
-    wanted: Sequence[Answer | TrusteeRequest],
+    wanted: Sequence[HoldersAnswer | TrusteeRequest],
     text: str,
 ) -> Plan:
     """Plan a proposal, unless the same one is open. If needed, plan a self-delegation first.
@@ -257,7 +257,7 @@ def _governor_creation(platform: Platform, vehicle: Vehicle, cluster_id: int) ->
     return platform.creation(*arguments, text=text, release=release)
 
 
-def _call_of(seat: Seat, wanted: Answer | TrusteeRequest) -> VehicleCall:
+def _call_of(seat: Seat, wanted: HoldersAnswer | TrusteeRequest) -> VehicleCall:
     if isinstance(wanted, TrusteeRequest):
         return VehicleCall.to(seat.governor, "requestTrustee", wanted.trustee, wanted.document)
     call = wanted.call

@@ -95,7 +95,7 @@ async def get_propose(
 
 async def _wanted(
     platform: Platform, cluster_id: int, change: str, account: str
-) -> list[plans.Answer | plans.TrusteeRequest]:
+) -> list[plans.HoldersAnswer | plans.TrusteeRequest]:
     """Turn the proposal form into contract calls. `change` is the option that the user chose."""
 
     def successor() -> Address:
@@ -106,17 +106,23 @@ async def _wanted(
     match change.partition(":"):
         case ("agree" | "object" as verb, _, call_id):
             call = await find_call(platform, cluster_id, call_id)
-            return [plans.Answer(calls.VehicleCall(call.target, call.data), verb == "agree")]
+            return [plans.HoldersAnswer(calls.VehicleCall(call.target, call.data), verb == "agree")]
         case ("sponsor", _, _):
-            return [plans.Answer(await calls.new_sponsor(platform, cluster_id, successor()))]
+            return [plans.HoldersAnswer(await calls.new_sponsor(platform, cluster_id, successor()))]
         case ("transfer-agent", _, _):
-            return [plans.Answer(await calls.new_transfer_agent(platform, cluster_id, successor()))]
+            return [
+                plans.HoldersAnswer(
+                    await calls.new_transfer_agent(platform, cluster_id, successor())
+                )
+            ]
         case ("cancel-transfers", _, _):
             block = await platform.client.block()
             if not (orders := await OpenOrderReader(platform).transfers(block, cluster_id)):
                 raise TransactionRefused("No forced transfer is open in this cluster.")
             last = orders[-1].order_id
-            return [plans.Answer(await calls.transfer_cancellation(platform, cluster_id, last))]
+            return [
+                plans.HoldersAnswer(await calls.transfer_cancellation(platform, cluster_id, last))
+            ]
         case ("trustee", _, _):
             return [plans.TrusteeRequest(successor(), bytes(32))]
         case ("dismiss" | "replace" as verb, _, _):
@@ -127,7 +133,7 @@ async def _wanted(
             if not changes:
                 raise TransactionRefused("This would not change who operates the cluster.")
             return [
-                plans.Answer(await build(platform, cluster_id, each, roles.OPERATOR))
+                plans.HoldersAnswer(await build(platform, cluster_id, each, roles.OPERATOR))
                 for build, each in changes
             ]
     raise TransactionRefused("Choose what to propose.", value=change)

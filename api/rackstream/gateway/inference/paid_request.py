@@ -41,11 +41,11 @@ from rackstream.gateway.inference.router import Router, checksums_of
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.streamed_answer import StreamedAnswer, charged
 from rackstream.gateway.inference.upstream import (
-    Answer,
     ServerState,
     Upstream,
     UpstreamAnswered,
     UpstreamRefused,
+    UpstreamResponse,
     Upstreams,
 )
 from rackstream.gateway.metrics import Metrics
@@ -354,7 +354,7 @@ class PaidInference:
 
     async def _post(
         self, request: InferenceRequest, served: ServedModel, path: str, question: bytes
-    ) -> tuple[Answer, bytes]:
+    ) -> tuple[UpstreamResponse, bytes]:
         """Send a request. Return the answer, with its body unless it is a stream."""
         answer = await self.upstreams.post(
             served.upstream,

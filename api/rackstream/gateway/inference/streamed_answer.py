@@ -21,7 +21,7 @@ from rackstream.gateway.billing.request_payment import RequestPayment
 from rackstream.gateway.inference.answer_format import AnswerFormat
 from rackstream.gateway.inference.answers import Usage, parse_answer
 from rackstream.gateway.inference.metering import Meter
-from rackstream.gateway.inference.upstream import Answer
+from rackstream.gateway.inference.upstream import UpstreamResponse
 from rackstream.gateway.metrics import Metrics
 from rackstream.types import Digest
 
@@ -38,7 +38,7 @@ class StreamedAnswer:
 
     def __init__(
         self,
-        answer: Answer,
+        answer: UpstreamResponse,
         meter: Meter,
         payment: RequestPayment,
         receipt: Receipt,

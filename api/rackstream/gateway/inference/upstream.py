@@ -194,7 +194,7 @@ class Upstream:
                 wait.reschedule(0)
 
 
-class Answer:
+class UpstreamResponse:
     """A model server's successful response, whose body is not read yet. Always call `close`."""
 
     def __init__(self, upstream: Upstream, response: Response) -> None:
@@ -303,7 +303,7 @@ class Upstreams:
         *,
         is_stream: bool,
         probe: Callable[[], tuple[str, bytes]] | None = None,
-    ) -> Answer:
+    ) -> UpstreamResponse:
         """Send a request and wait for the response headers, and for a stream's first event.
 
         Only streams have a timeout here. Without streaming, a server sends no headers until the
@@ -333,7 +333,9 @@ class Upstreams:
         upstream.forget_failures()
         return answer
 
-    async def _repeat(self, upstream: Upstream, path: str, body: bytes, is_stream: bool) -> Answer:
+    async def _repeat(
+        self, upstream: Upstream, path: str, body: bytes, is_stream: bool
+    ) -> UpstreamResponse:
         try:
             return await self._begin(upstream, path, body, is_stream)
         except UpstreamRefused as error:
@@ -347,13 +349,15 @@ class Upstreams:
                 return (await self.ask(upstream, path, body))[0] == 200
         return False
 
-    async def _begin(self, upstream: Upstream, path: str, body: bytes, is_stream: bool) -> Answer:
+    async def _begin(
+        self, upstream: Upstream, path: str, body: bytes, is_stream: bool
+    ) -> UpstreamResponse:
         if not is_stream:
-            return Answer(upstream, await self._accepted(upstream, path, body))
+            return UpstreamResponse(upstream, await self._accepted(upstream, path, body))
         async with _while_active(upstream, self._first_byte_seconds):
             response = await self._accepted(upstream, path, body)
             try:
-                answer = Answer(upstream, response)
+                answer = UpstreamResponse(upstream, response)
                 await answer.begin_stream(self._idle_seconds)
             except BaseException:
                 response.close()

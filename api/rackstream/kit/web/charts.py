@@ -78,7 +78,8 @@ def _in_dollars(usd6: int) -> str:
 def brief(units: int, decimals: int) -> str:
     """Format `units` × 10^−`decimals` briefly for an axis, such as 0.5 or 20k."""
     number = Decimal(units).scaleb(-decimals)
-    power, suffix = (6, "M") if number >= 10**6 else (3, "k") if number >= 10**3 else (0, "")
+    power = next((power for power in (6, 3) if number >= 10**power), 0)
+    suffix = {6: "M", 3: "k", 0: ""}[power]
     return f"{number.scaleb(-power).normalize():f}{suffix}"
 
 
@@ -110,7 +111,7 @@ def steps(
             f'<path class="line{modifier}" d="M{first} {start:.2f}{line}"/>'
         )
     axis = "".join(
-        f'<text class="label{" first" if slot == 0 else " last" if slot == len(values) else ""}"'
+        f'<text class="label{_edge(is_first=slot == 0, is_last=slot == len(values))}"'
         f' x="{_percent(slot, len(values))}" y="{height + 17}">{escape(label)}</text>'
         for slot, label in labels
     )
@@ -152,7 +153,7 @@ def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
     level = round(_level(stake_usd6, lines, height))
     marks = f'<line class="stake" x2="100%" y1="{level}" y2="{level}"/>'
     for month in range(0, months + 1, 12 * (1 + months // 84) if months > 11 else 3):
-        side = " first" if not month else " last" if 10 * month > 9 * months else ""
+        side = _edge(is_first=not month, is_last=10 * month > 9 * months)
         label = month or "month 0"
         at = _percent(month, months)
         marks += f'<text class="label{side}" x="{at}" y="{height + 17}">{label}</text>'
@@ -236,3 +237,10 @@ def _stretched(width: int, height: int, body: str) -> str:
 
 def _percent(part: int, whole: int) -> str:
     return f"{float(100 * part / whole):.2f}%"
+
+
+def _edge(*, is_first: bool, is_last: bool) -> str:
+    """Return the CSS class that keeps a label at an end of the axis inside the chart."""
+    if is_first:
+        return " first"
+    return " last" if is_last else ""
