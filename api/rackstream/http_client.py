@@ -53,8 +53,14 @@ class Response:
     `close`, or use it in a `with` statement."""
 
     __slots__ = (
-        "_connection", "_failure", "_is_complete", "_unread", "_waiter", "headers", "status",
-    )  # fmt: skip
+        "_connection",
+        "_failure",
+        "_is_complete",
+        "_unread",
+        "_waiter",
+        "headers",
+        "status",
+    )
 
     def __init__(self, connection: _Connection) -> None:
         self._connection = connection
@@ -120,7 +126,8 @@ class _Connection(asyncio.Protocol):
         self._head_bytes = 0
 
     def send(self, request: bytes) -> Response:
-        self._response, self._head_bytes = Response(self), 0
+        self._response = Response(self)
+        self._head_bytes = 0
         # Write in the loop's next turn, so that consecutive requests wake the server only once.
         asyncio.get_running_loop().call_soon(self._write, request, self._response)
         return self._response
@@ -208,7 +215,8 @@ class _Connection(asyncio.Protocol):
             self.fail(failure)
 
     def fail(self, failure: ConnectionError) -> None:
-        response, self._response = self._response, None
+        response = self._response
+        self._response = None
         if response is not None:
             response._failure = failure
             response._wake()
@@ -259,7 +267,8 @@ class Origin:
 
     async def connect(self, create: Callable[[], _P]) -> _P:
         """Connect to the server or its proxy, trying all its addresses. Raises NotConnected."""
-        loop, hop = asyncio.get_running_loop(), self._next_hop
+        loop = asyncio.get_running_loop()
+        hop = self._next_hop
         try:
             addresses = await loop.getaddrinfo(hop.host, hop.port, type=socket.SOCK_STREAM)
             async with asyncio.timeout(self.connect_seconds):

@@ -16,6 +16,7 @@ from rackstream.chain.contracts import view_names
         (view_names.BooleanView, "bool"),
         (view_names.AddressView, "address"),
         (view_names.BytesView, r"bytes\d*"),
+        (view_names.DigestView, "bytes32"),
         (view_names.TextView, "string"),
     ],
 )

@@ -243,7 +243,7 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(wor
     dismissal = await calls.dismissal(platform, 1, operator.address, roles.OPERATOR)
     await do(holder, votes.delegate, 1, holder.address)
     world.later(60)
-    await do(holder, votes.propose, 1, [votes.Answer(dismissal)], "")
+    await do(holder, votes.propose, 1, [votes.HoldersAnswer(dismissal)], "")
     world.later(3 * DAY + 1)
     await do(holder, votes.cast, 1, (await proposal()).hex_id, "for")
     world.later(7 * DAY)

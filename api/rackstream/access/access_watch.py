@@ -71,4 +71,5 @@ class AccessWatch:
         if last_epoch:
             end = Epoch(last_epoch + 1)
             leases = [replace(lease, until_epoch=min(lease.until_epoch, end)) for lease in leases]
-        self._leases, self._block = leases, block
+        self._leases = leases
+        self._block = block

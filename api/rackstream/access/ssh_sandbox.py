@@ -91,7 +91,8 @@ def _open(folder: Path, grant: dict[str, Any]) -> None:
 
 
 def _prepare(folder: Path, ssh_key: str) -> None:
-    etc, home = folder / "etc", folder / "home"
+    etc = folder / "etc"
+    home = folder / "home"
     etc.mkdir(parents=True, exist_ok=True)
     home.mkdir(mode=0o700, exist_ok=True)
     for name, content in (_ETC | {"authorized_keys": f"{ssh_key}\n"}).items():

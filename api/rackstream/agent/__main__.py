@@ -244,7 +244,12 @@ async def _sample_and_send(
         cluster_id = ClusterId(settings.cluster_id)
         domain = agent_domain(settings.chain_id, settings.oracle)
         unregistered_gpus = UnregisteredGpus(
-            outbox, client, settings.reporters, cluster_id, signer, domain
+            outbox=outbox,
+            client=client,
+            reporters=settings.reporters,
+            cluster_id=cluster_id,
+            signer=signer,
+            domain=domain,
         )
         prover = _prover(settings, signer, source, client) if settings.attested else None
         sender = Sender(
@@ -256,13 +261,13 @@ async def _sample_and_send(
             before_sending=prover.before_sending if prover else None,
         )
         sampler = Sampler(
-            source,
-            outbox,
-            _clock(settings),
-            signer,
-            domain,
-            cluster_id,
-            unregistered_gpus,
+            source=source,
+            outbox=outbox,
+            clock=_clock(settings),
+            signer=signer,
+            domain=domain,
+            cluster_id=cluster_id,
+            unregistered_gpus=unregistered_gpus,
             on_stored=sender.wake,
             max_batch_samples=settings.max_batch_samples,
             flush_ms=settings.flush_ms,

@@ -96,7 +96,8 @@ async def _registration(
     setup: Setup, sampled: Set[str] | None, url: str, http: httpx.AsyncClient
 ) -> AsyncIterator[Finding]:
     """Compare the GPUs that are sampled with those that a reporter has registered."""
-    host, cluster_id = host_of(url), ClusterId(setup.settings.cluster_id)
+    host = host_of(url)
+    cluster_id = ClusterId(setup.settings.cluster_id)
     try:
         answer = await request_gpus(http, url, cluster_id, setup.agent)
     except (httpx.HTTPError, httpx.InvalidURL) as error:

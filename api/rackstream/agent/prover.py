@@ -197,7 +197,8 @@ class Prover:
         spread_ms = sorted(answer.spread_ms for answer in found)[(len(found) - 1) // 2]
         own_ms = int(self.signer.address, 16) % (min(spread_ms, EPOCH_MS // 2) + 1)
         if (early_ms := epoch * EPOCH_MS + own_ms - self.clock.now_ms()) > 0:
-            hour.first_at, hour.next_at = None, time.monotonic() + early_ms / 1_000
+            hour.first_at = None
+            hour.next_at = time.monotonic() + early_ms / 1_000
             return
         challenges = [answer.signature for answer in found]
         proof = Proof(self.cluster_id, self.signer.address, epoch, challenges)
@@ -205,7 +206,8 @@ class Prover:
             evidence = await self.collector(proof.nonce(self.domain), wanted)
             reports, refusal = await asyncio.to_thread(self._identified, evidence, wanted)
         except SourceUnavailable as error:
-            reports, refusal = [], error.message
+            reports = []
+            refusal = error.message
         hour.next_at = time.monotonic() + self.retry_seconds * 2**hour.collections
         hour.collections += 1
         if missing := set(wanted.values()) - {report.gpu for report in reports}:
@@ -224,7 +226,8 @@ class Prover:
         self, evidence: Sequence[Evidence], wanted: Mapping[str, str]
     ) -> tuple[list[GpuReport], str]:
         """Return the reports of the `wanted` GPUs, and the likely reason for any missing report."""
-        reports, refusal = {}, "no chip with its PDI answered"
+        reports = {}
+        refusal = "no chip with its PDI answered"
         for answer in evidence:
             try:
                 chip = certified_chip(answer.certificates, roots_of(self.domain.chain_id))

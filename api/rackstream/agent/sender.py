@@ -204,7 +204,8 @@ class Sender:
             wait = self._wait_seconds(answer.verdict, tries)
             self._log_failure(delivery, answer, tries)
             if answer.verdict is Verdict.LATER and (skipped or tries >= MAX_TRIES):
-                tries, skipped = 0, delivery.sequence
+                tries = 0
+                skipped = delivery.sequence
             await asyncio.sleep(wait)
 
     def _log_failure(self, delivery: Delivery, answer: BatchReply, tries: int) -> None:

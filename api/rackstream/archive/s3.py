@@ -40,7 +40,8 @@ class Bucket:
         with suppress(ValueError):
             parts = urlsplit(url)
             options = dict(parse_qsl(parts.query, keep_blank_values=True))
-            endpoint, region = options.pop("endpoint", None), options.pop("region", "us-east-1")
+            endpoint = options.pop("endpoint", None)
+            region = options.pop("region", "us-east-1")
             if (
                 parts.scheme == "s3"
                 and parts.netloc

@@ -71,7 +71,8 @@ class CrossChecks(EventReader):
     ) -> list[MeteredHour]:
         """Return each hour's figures with the GPU power limits of that hour, oldest hour first."""
         hours: list[MeteredHour] = []
-        spec, from_epoch = None, 0
+        spec = None
+        from_epoch = 0
         for epoch in sorted(final, reverse=True):
             if spec is None or epoch < from_epoch:
                 spec, from_epoch = await self._registry.spec_at(cluster_id, epoch, block=to)

@@ -79,7 +79,8 @@ class PayersReader(EventReader):
     async def _collected(
         self, allocated: DecodedEvent, before: Sequence[DecodedEvent]
     ) -> Mapping[Address, int]:
-        gateway, root = allocated.fields["gateway"], allocated.fields["receiptsRoot"]
+        gateway = allocated.fields["gateway"]
+        root = allocated.fields["receiptsRoot"]
         collections = [
             event
             for event in before
@@ -125,23 +126,34 @@ class PayersReader(EventReader):
         before its usage was known."""
         batch_id = closed.fields["batchId"]
         async for ahead in self._events_newest_first(
-            self._settler, ("SettledAhead",), self._start, closed.log.block_number,
-            None, word(self._cluster_id), batch_id,
-        ):  # fmt: skip
+            self._settler,
+            ("SettledAhead",),
+            self._start,
+            closed.log.block_number,
+            None,
+            word(self._cluster_id),
+            batch_id,
+        ):
             return ExactBatch.of(ahead.fields["entries"])
         raise Incoherent(
             f"batch {to_hex(batch_id)} was closed but never settled", value=to_hex(batch_id)
         )
 
     async def _swept(self, sweep: DecodedEvent, newest: int) -> Mapping[Address, int]:
-        gateway, pay_to = sweep.fields["gateway"], sweep.fields["payTo"]
-        cluster, to = word(self._cluster_id), sweep.log.block_number
+        gateway = sweep.fields["gateway"]
+        pay_to = sweep.fields["payTo"]
+        cluster = word(self._cluster_id)
+        to = sweep.log.block_number
         since = await self._swept_before(sweep.position, newest)
         settled: Counter[tuple[bytes, Address, int]] = Counter()
         for event in await self._events(
-            self._settler, ("Settled", "SettledAhead"), since[0], to,
-            address_word(gateway), cluster,
-        ):  # fmt: skip
+            self._settler,
+            ("Settled", "SettledAhead"),
+            since[0],
+            to,
+            address_word(gateway),
+            cluster,
+        ):
             for payment in ExactBatch.of(event.fields["entries"]).payments:
                 if payment is not None:
                     settled[event.log.tx_hash, payment.payer, payment.amount_usd6] += 1
@@ -149,7 +161,8 @@ class PayersReader(EventReader):
         for event in await self._events(
             self._stablecoin, ("Transfer",), since[0], to, None, address_word(pay_to)
         ):
-            payer, amount = event.fields["from"], event.fields["value"]
+            payer = event.fields["from"]
+            amount = event.fields["value"]
             if not since < event.position < sweep.position or not amount:
                 continue
             if settled[event.log.tx_hash, payer, amount]:
@@ -172,7 +185,8 @@ class PayersReader(EventReader):
                 )
             if sweep not in self._sweep_before:
                 async for event in self._sweeps:
-                    gateway, position = event.fields["gateway"], event.position
+                    gateway = event.fields["gateway"]
+                    position = event.position
                     later = self._oldest_sweep.get(gateway)
                     self._oldest_sweep[gateway] = position
                     if later is not None:

@@ -80,7 +80,12 @@ class PaymentTracer(TraceReader):
             if fundings:
                 await self._stream(trace, fundings)
         return PaymentTrace(
-            proven.receipt, trace.to.number, trace.to.time, trace.steps, trace.parts, trace.transfer
+            receipt=proven.receipt,
+            block=trace.to.number,
+            at=trace.to.time,
+            steps=trace.steps,
+            parts=trace.parts,
+            transfer=trace.transfer,
         )
 
     # -- from the receipt to income ---------------------------------------------------------------
@@ -88,7 +93,8 @@ class PaymentTracer(TraceReader):
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
         """Trace the payment from the payer to the waterfall. One IncomeReceived event can combine
         many payments. Returns this payment's amount in each such event, keyed by log position."""
-        receipt, root = trace.proven.receipt, trace.proven.root
+        receipt = trace.proven.receipt
+        root = trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
             spent = await self._exact.spend(trace)
@@ -122,7 +128,8 @@ class PaymentTracer(TraceReader):
     async def _collections(self, trace: TraceBuilder, root: Digest) -> list[DecodedEvent]:
         """Find the gateway's collections that include the payer. The search starts at the block of
         the first collection with `root`. Raises NotFound if none has that root."""
-        receipt, to = trace.proven.receipt, trace.to.number
+        receipt = trace.proven.receipt
+        to = trace.to.number
         gateway = address_word(receipt.gateway)
         names = ("VouchersCollected",)
         start = self._block_of("InferencePayments")
@@ -191,7 +198,8 @@ class PaymentTracer(TraceReader):
         ]
         # Anyone can pay more income under the same root. The first event belongs to this call.
         allocated = _first(events, "IncomeAllocated")
-        amount, fee = allocated.fields["amountUsd6"], allocated.fields["feeUsd6"]
+        amount = allocated.fields["amountUsd6"]
+        fee = allocated.fields["feeUsd6"]
         if paid > amount:
             raise Incoherent(
                 f"{paid} was collected for the cluster, but only {amount} was allocated",
@@ -225,9 +233,13 @@ class PaymentTracer(TraceReader):
         sent = amount - fee - sum(event.fields["amountUsd6"] for event in royalties)
         if outcome.name == "IncomeDeferred":
             forwarded = await self._events(
-                self._payments, ("IncomeForwarded",), collected.log.block_number,
-                trace.to.number, word(cluster_id), root,
-            )  # fmt: skip
+                self._payments,
+                ("IncomeForwarded",),
+                collected.log.block_number,
+                trace.to.number,
+                word(cluster_id),
+                root,
+            )
             later = [event for event in forwarded if event.position > collected.position]
             if not later:
                 trace.add_part(Part(Place.DEFERRED, income))
@@ -260,7 +272,8 @@ class PaymentTracer(TraceReader):
     ) -> dict[bytes, list[Fraction]]:
         """Trace the payment through the waterfall. Returns the payment's part in each payout to the
         holders' stream, grouped by transaction hash."""
-        cluster_id, to = trace.proven.receipt.cluster_id, trace.to.number
+        cluster_id = trace.proven.receipt.cluster_id
+        to = trace.to.number
         waterfall = WaterfallAttribution()
         tranches: dict[Address, int] = {}
         fundings: dict[bytes, list[Fraction]] = defaultdict(list)

@@ -201,7 +201,8 @@ class RevenueAuditor(EventReader):
         return royalties
 
     async def _allocated(self, event: DecodedEvent, royalty: int, to: int) -> list[Payment]:
-        epoch, amount = await self._epoch(event), event.fields["amountUsd6"]
+        epoch = await self._epoch(event)
+        amount = event.fields["amountUsd6"]
         paid = await self._payers.of(event, to) if self._finds_payers else {}
         fees = min(event.fields["feeUsd6"] + royalty, amount)
         return [
@@ -211,7 +212,8 @@ class RevenueAuditor(EventReader):
         ]
 
     async def _received(self, event: DecodedEvent) -> Payment:
-        fields, epoch = event.fields, await self._epoch(event)
+        fields = event.fields
+        epoch = await self._epoch(event)
         payment = Payment(epoch, fields["payer"], fields["amountUsd6"], is_direct=True)
         if line := unpack_line(fields["ref"]):
             period = range(24 * line[1].start, 24 * line[1].stop)
@@ -236,7 +238,9 @@ class RevenueAuditor(EventReader):
 
     async def first_block(self, epoch: Epoch, to: Block) -> int:
         """Find an epoch's first block, or the registry's deployment block if that is later."""
-        low, high, begins = self._blocks[self._registry.ABI], to.number, epoch_start(epoch)
+        low = self._blocks[self._registry.ABI]
+        high = to.number
+        begins = epoch_start(epoch)
         if await self._block_time(low) >= begins:
             return low
         if to.time < begins:
@@ -247,7 +251,8 @@ class RevenueAuditor(EventReader):
         for step in count(1):
             if high - low == 1:
                 break
-            first, last = self._times[low], self._times[high]
+            first = self._times[low]
+            last = self._times[high]
             guess = (high - low) * (begins - first) // (last - first)
             middle = low + min(max(guess if step % 3 else (high - low) // 2, 1), high - low - 1)
             if await self._block_time(middle) < begins:

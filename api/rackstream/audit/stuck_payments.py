@@ -152,12 +152,12 @@ class StuckPaymentFinder:
             held = await self._coin.balance_of(pay_to)
             if held:
                 yield StuckPayment(
-                    f"sweep/{cluster_id}/{gateway}/{self._sweeps[cluster_id, gateway]}",
-                    held,
-                    f"not swept from {pay_to}, the cluster's address at gateway {gateway}",
-                    "X402Settler",
-                    "sweep",
-                    (cluster_id, gateway),
+                    id=f"sweep/{cluster_id}/{gateway}/{self._sweeps[cluster_id, gateway]}",
+                    amount_usd6=held,
+                    place=f"not swept from {pay_to}, the cluster's address at gateway {gateway}",
+                    contract="X402Settler",
+                    function="sweep",
+                    arguments=(cluster_id, gateway),
                 )
 
     async def _unreported(self, cluster_id: ClusterId) -> AsyncIterator[StuckPayment]:
@@ -170,12 +170,15 @@ class StuckPaymentFinder:
             amount, settled_at = await self._settler.read("pending", batch_id)
             if amount:
                 yield StuckPayment(
-                    f"pass-on/{to_hex(batch_id)}",
-                    int(amount),
-                    f"in batch {to_hex(batch_id)} of gateway {batch.gateway}, usage not reported",
-                    "X402Settler",
-                    "passOn",
-                    (batch.gateway, batch.work, list(batch.entries)),
+                    id=f"pass-on/{to_hex(batch_id)}",
+                    amount_usd6=int(amount),
+                    place=(
+                        f"in batch {to_hex(batch_id)} of gateway {batch.gateway},"
+                        " usage not reported"
+                    ),
+                    contract="X402Settler",
+                    function="passOn",
+                    arguments=(batch.gateway, batch.work, list(batch.entries)),
                     open_at=max(int(settled_at), paused_until) + patience,
                 )
 
@@ -186,10 +189,10 @@ class StuckPaymentFinder:
             owed = int(await self._payments.read("owedUsd6", cluster_id, root))
             if owed:
                 yield StuckPayment(
-                    f"forward/{cluster_id}/{to_hex(root)}/{self._forwards[cluster_id, root]}",
-                    owed,
-                    f"refused by the waterfall, receipts root {to_hex(root)}",
-                    "InferencePayments",
-                    "forward",
-                    (cluster_id, root),
+                    id=f"forward/{cluster_id}/{to_hex(root)}/{self._forwards[cluster_id, root]}",
+                    amount_usd6=owed,
+                    place=f"refused by the waterfall, receipts root {to_hex(root)}",
+                    contract="InferencePayments",
+                    function="forward",
+                    arguments=(cluster_id, root),
                 )

@@ -38,6 +38,9 @@ class TraceReader(EventReader):
         amount: Fraction,
         of_usd6: int,
     ) -> None:
-        block, tx_hash = event.log.block_number, Digest(event.log.tx_hash)
+        block = event.log.block_number
+        tx_hash = Digest(event.log.tx_hash)
         at = await self._block_time(block)
-        trace.steps.append(Step(kind, block, at, tx_hash, amount, of_usd6))
+        trace.steps.append(
+            Step(event=kind, block=block, at=at, tx_hash=tx_hash, amount=amount, of_usd6=of_usd6)
+        )

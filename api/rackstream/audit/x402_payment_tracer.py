@@ -89,12 +89,22 @@ class X402PaymentTracer(TraceReader):
         receipt = trace.proven.receipt
         pay_to = await self._settler.pay_to(receipt.cluster_id, receipt.gateway)
         events = await self._events(
-            self._stablecoin, ("AuthorizationUsed",), self._start, trace.to.number,
+            self._stablecoin,
+            ("AuthorizationUsed",),
+            self._start,
+            trace.to.number,
             address_word(receipt.payer),
-        )  # fmt: skip
+        )
         for event in events:
             nonce = Digest(event.fields["nonce"])
-            auth = Authorization(receipt.payer, pay_to, receipt.promised_usd6, 0, 0, nonce)
+            auth = Authorization(
+                payer=receipt.payer,
+                to=pay_to,
+                value=receipt.promised_usd6,
+                valid_after=0,
+                valid_before=0,
+                nonce=nonce,
+            )
             if auth.receipt_id == receipt.id:
                 tx_receipt = await self._client.receipt_of(event.log)
                 if self._stablecoin.has_moved(tx_receipt.logs, auth):
@@ -125,14 +135,18 @@ class X402PaymentTracer(TraceReader):
         income; None while the batch is pending."""
         ahead = settled.event
         closings = await self._events(
-            self._settler, ("Allocated", "PassedOn"), ahead.log.block_number, trace.to.number,
+            self._settler,
+            ("Allocated", "PassedOn"),
+            ahead.log.block_number,
+            trace.to.number,
             ahead.fields["batchId"],
-        )  # fmt: skip
+        )
         if not closings:
             trace.add_part(Part(Place.PENDING, value))
             return None
         (closing,) = closings
-        tx_receipt, total = await self._client.receipt_of(closing.log), ahead.fields["settledUsd6"]
+        tx_receipt = await self._client.receipt_of(closing.log)
+        total = ahead.fields["settledUsd6"]
         if closing.name == "Allocated":
             await self._add_step(trace, Event.ALLOCATED, closing, value, total)
             return await self._split(trace, settled, closing, tx_receipt, value)
@@ -148,7 +162,8 @@ class X402PaymentTracer(TraceReader):
         value: Fraction,
     ) -> Spent:
         """Split a payment into the used part, which becomes income, and the payer's credit."""
-        root, proven = Digest(usage.fields["receiptsRoot"]), trace.proven
+        root = Digest(usage.fields["receiptsRoot"])
+        proven = trace.proven
         if proven.root not in (None, root):
             raise Incoherent(
                 f"the usage is under root {to_hex(root)}, the receipt under"
@@ -197,19 +212,31 @@ class X402PaymentTracer(TraceReader):
         """Trace a payment that bypassed the settler contract. Return its income, or None until the
         money is swept from the receiving address. A refund does not reduce the income, because the
         gateway pays refunds from its own dollars."""
-        receipt, to, start = trace.proven.receipt, trace.to.number, used.log.block_number
+        receipt = trace.proven.receipt
+        to = trace.to.number
+        start = used.log.block_number
         gateway = address_word(receipt.gateway)
         refunds = await self._events(
-            self._payments, ("Refunded",), start, to, gateway, address_word(receipt.payer),
+            self._payments,
+            ("Refunded",),
+            start,
+            to,
+            gateway,
+            address_word(receipt.payer),
             receipt.message(self._receipt_domain).struct_hash,
-        )  # fmt: skip
+        )
         for refund in refunds:
             amount = refund.fields["amountUsd6"]
             await self._add_step(trace, Event.REFUNDED, refund, Fraction(amount), amount)
         sweeps = await self._events(
-            self._settler, ("Swept",), start, to, word(receipt.cluster_id), gateway,
+            self._settler,
+            ("Swept",),
+            start,
+            to,
+            word(receipt.cluster_id),
+            gateway,
             address_word(pay_to),
-        )  # fmt: skip
+        )
         later = [sweep for sweep in sweeps if sweep.position > used.position]
         if not later:
             trace.add_part(Part(Place.UNSWEPT, value))

@@ -87,7 +87,8 @@ def _codec() -> ABICodec:
 
 
 _CODEC = _codec()
-decode, encode = _CODEC.decode, _CODEC.encode
+decode = _CODEC.decode
+encode = _CODEC.encode
 
 _Nesting = Callable[[Iterator[Any]], tuple[Any, ...]]
 
@@ -95,9 +96,11 @@ _WORD = 32
 _ANSWERS_KEPT: Final = 32
 _ADDRESS: Final = re.compile("0x[0-9a-fA-F]{40}")
 _WORD_BITS: Final = {
-    "address": 160, "bool": 1, "bytes32": 256,
+    "address": 160,
+    "bool": 1,
+    "bytes32": 256,
     **{f"uint{bits}": bits for bits in range(8, 257, 8)},
-}  # fmt: skip
+}
 """The width in bits of each type that `_decode_word` decodes."""
 
 
@@ -108,7 +111,9 @@ def _decode_word(kind: str, word: bytes) -> Any:
         return decode((kind,), word)[0]
     if kind == "address":
         return to_address(word[12:])
-    return word if kind == "bytes32" else bool(number) if kind == "bool" else number
+    if kind == "bytes32":
+        return word
+    return bool(number) if kind == "bool" else number
 
 
 def _encode_word(kind: str, value: object) -> bytes:
@@ -323,12 +328,12 @@ def _event(entry: AbiEntry) -> Event:
     indexed = [part for part in entry["inputs"] if part["indexed"]]
     plain = [part for part in entry["inputs"] if not part["indexed"]]
     return Event(
-        entry["name"],
-        keccak256(_signature(entry).encode()),
-        tuple(zip(_names(indexed), _types(indexed), strict=True)),
-        _names(plain),
-        _types(plain),
-        plain,
+        name=entry["name"],
+        topic=keccak256(_signature(entry).encode()),
+        indexed=tuple(zip(_names(indexed), _types(indexed), strict=True)),
+        plain_names=_names(plain),
+        plain_types=_types(plain),
+        plain=plain,
     )
 
 
@@ -381,7 +386,8 @@ def decode_revert(data: bytes) -> ContractReverted:
 
     Data of an unknown error is included as hex.
     """
-    selector, body = data[:4], data[4:]
+    selector = data[:4]
+    body = data[4:]
     try:
         if selector == bytes.fromhex("08c379a0"):
             return ContractReverted("Error", {"reason": decode(("string",), body)[0]})

@@ -111,7 +111,8 @@ class RecentBlocks:
         return [log for log in self._logs if log.block_number in blocks and wanted.matches(log)]
 
     async def _renew(self, blocks: range, lag_blocks: int) -> None:
-        kinds, first = self._followed, blocks.start
+        kinds = self._followed
+        first = blocks.start
         if kinds == self._kinds and self._blocks.start <= first:
             first = max(self._blocks.stop - lag_blocks, first)
         addresses, topics = (sorted(set(column)) for column in zip(*kinds, strict=True))
@@ -119,8 +120,11 @@ class RecentBlocks:
         logs = [log for log in self._logs if blocks.start <= log.block_number < first]
         while first < blocks.stop:
             found, count = await self._read(wanted, first, blocks[-1], False)
-            logs, first = logs + found, first + count
-        self._kinds, self._blocks, self._logs = kinds, blocks, logs
+            logs = logs + found
+            first = first + count
+        self._kinds = kinds
+        self._blocks = blocks
+        self._logs = logs
 
 
 def _includes(outer: range, inner: range) -> bool:
@@ -170,7 +174,8 @@ class BatchingClient(ChainClient):
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
         if recent := self._recent:
-            blocks, kept = range(first, last + 1), 2 * await self.blocks_in(SETTLED)
+            blocks = range(first, last + 1)
+            kept = 2 * await self.blocks_in(SETTLED)
             found = await recent.logs(wanted, blocks, kept, await self.lag_blocks())
             if found is not None:
                 return found, len(blocks)
@@ -256,7 +261,8 @@ async def _call_together(
 def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
     """Build an EVM program that makes these calls and returns all their results."""
     length = len(_START) + len(calls) * len(_step(0, 0, bytes(20))) + len(_RETURN)
-    steps, calldata = [], b""
+    steps = []
+    calldata = b""
     for to, data in calls:
         steps.append(_step(length + len(calldata), len(data), address_bytes(to)))
         calldata += data
@@ -272,6 +278,8 @@ def _step(position: int, size: int, to: bytes) -> bytes:
 
 def _results(answer: bytes) -> Iterator[bytes | RackstreamError]:
     while answer:
-        has_succeeded, size = any(answer[:32]), int.from_bytes(answer[32:64])
-        returned, answer = answer[64 : 64 + size], answer[64 + size :]
+        has_succeeded = any(answer[:32])
+        size = int.from_bytes(answer[32:64])
+        returned = answer[64 : 64 + size]
+        answer = answer[64 + size :]
         yield returned if has_succeeded else decode_revert(returned)

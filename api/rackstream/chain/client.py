@@ -233,7 +233,8 @@ class ChainClient(Providers):
         is_newest_first: bool = False,
     ) -> AsyncIterator[Log]:
         """Yield the matching events from `from_block` to `to_block`, inclusive. Fetches lazily."""
-        wanted, cache = LogFilter(addresses, topics), self._cache
+        wanted = LogFilter(addresses, topics)
+        cache = self._cache
         if cache is not None and self._is_following:
             await cache.keep_up()
         read = self.read_logs if cache is None else cache.read
@@ -291,7 +292,8 @@ class ChainClient(Providers):
         recent block is requested by its hash. A node that lacks the block then returns an error.
         """
         if self._pinned_until == math.inf:
-            old, number = self.newest - MAX_LAG.min_blocks, last if is_newest_first else first
+            old = self.newest - MAX_LAG.min_blocks
+            number = last if is_newest_first else first
             if old < number <= self.newest:
                 named = [wanted.block_request((await self.block(number)).hash)]
                 return await self._read_block(number, LOGS_METHOD, named, decode_logs), 1
@@ -472,15 +474,15 @@ def _receipt(answer: Any) -> Receipt | None:
         return None
     created = answer.get("contractAddress")
     return Receipt(
-        hex_bytes(answer["transactionHash"]),
-        integer(answer["blockNumber"]),
-        hex_bytes(answer["blockHash"]),
-        integer(answer["status"]) == 1,
-        integer(answer["gasUsed"]),
-        integer(answer["effectiveGasPrice"]),
-        parse_address(created, "address") if created else None,
-        tuple(decode_log(entry) for entry in answer["logs"]),
-        integer(answer.get("l1Fee") or "0x0"),
+        tx_hash=hex_bytes(answer["transactionHash"]),
+        block_number=integer(answer["blockNumber"]),
+        block_hash=hex_bytes(answer["blockHash"]),
+        succeeded=integer(answer["status"]) == 1,
+        gas_used=integer(answer["gasUsed"]),
+        gas_price=integer(answer["effectiveGasPrice"]),
+        contract_address=parse_address(created, "address") if created else None,
+        logs=tuple(decode_log(entry) for entry in answer["logs"]),
+        l1_fee=integer(answer.get("l1Fee") or "0x0"),
     )
 
 

@@ -112,9 +112,11 @@ class ChainClock:
         return int(self._result(_NEWEST_BLOCK)["timestamp"], 16)
 
     def _new_connection(self) -> http.client.HTTPConnection:
-        is_tls, proxy = self._parts.scheme == "https", proxy_for(self._parts)
+        is_tls = self._parts.scheme == "https"
+        proxy = proxy_for(self._parts)
         kind = http.client.HTTPSConnection if is_tls else http.client.HTTPConnection
-        host, port = self._parts.hostname or "", self._parts.port or kind.default_port
+        host = self._parts.hostname or ""
+        port = self._parts.port or kind.default_port
         if proxy is None:
             return kind(host, port, timeout=TIMEOUT_SECONDS)
         if proxy.scheme != "http":

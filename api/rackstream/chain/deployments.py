@@ -228,13 +228,13 @@ def save(directory: Path, deployment: Deployment) -> Path:
 def _deployment(document: Mapping[str, Any]) -> Deployment:
     pending = document.get("pending")
     return Deployment(
-        int(document["chainId"]),
-        _address(document["stablecoin"]) if document.get("stablecoin") else None,
-        {name: _contract(entry) for name, entry in document["contracts"].items()},
-        {int(key): _contract(entry) for key, entry in document["shares"].items()},
-        _pending(pending) if pending else None,
-        {name: _contract(entry) for name, entry in document.get("previews", {}).items()},
-        {
+        chain_id=int(document["chainId"]),
+        stablecoin=_address(document["stablecoin"]) if document.get("stablecoin") else None,
+        contracts={name: _contract(entry) for name, entry in document["contracts"].items()},
+        shares={int(key): _contract(entry) for key, entry in document["shares"].items()},
+        pending=_pending(pending) if pending else None,
+        previews={name: _contract(entry) for name, entry in document.get("previews", {}).items()},
+        switch_overs={
             int(version): Epoch(parse_uint(epoch, "switchOvers", UINT32_MAX))
             for version, epoch in document.get("switchOvers", {}).items()
         },
@@ -243,13 +243,13 @@ def _deployment(document: Mapping[str, Any]) -> Deployment:
 
 def _contract(entry: Mapping[str, Any]) -> ContractRecord:
     return ContractRecord(
-        _address(entry["address"]),
-        int(entry["block"]),
-        entry["txHash"],
-        _arguments(entry["constructorArguments"]),
-        entry["sourceHash"],
-        entry["codeHash"],
-        _release(entry.get("release")),
+        address=_address(entry["address"]),
+        block=int(entry["block"]),
+        tx_hash=entry["txHash"],
+        constructor_arguments=_arguments(entry["constructorArguments"]),
+        source_hash=entry["sourceHash"],
+        code_hash=entry["codeHash"],
+        release=_release(entry.get("release")),
     )
 
 

@@ -109,7 +109,8 @@ class EventCache:
         self._checked_until = self._kept_until = -1
         self._is_usable = True
         self._is_rebuilt = False
-        self._requests, self._say_at = 0, 0.0
+        self._requests = 0
+        self._say_at = 0.0
         self._turn = asyncio.Lock()
 
     @cached_property
@@ -136,7 +137,8 @@ class EventCache:
         """Read events from the start of a block range, or from its end if `is_newest_first`. The
         call may stop before it has covered the whole range. Returns the events and the number of
         blocks read. Raises the errors of `ChainClient.read_logs`."""
-        client, newest = self._client, await self._newest()
+        client = self._client
+        newest = await self._newest()
         is_cached = (
             self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
         )
@@ -158,7 +160,8 @@ class EventCache:
         with self._guarded():
             query = "SELECT max(last) FROM spans WHERE address = ?"
             (last,) = self._database.execute(query, [self._origin]).fetchone()
-            self._kept_until, self._requests = newest, 0
+            self._kept_until = newest
+            self._requests = 0
             if last is None or last >= newest or self._turn.locked():
                 return
             with suppress(Unavailable, ChainError):
@@ -245,7 +248,8 @@ class EventCache:
         the node lacks the block needed to tell."""
         if newest <= self._checked_until:
             return True
-        database, client = self._database, self._client
+        database = self._database
+        client = self._client
         tip = database.execute("SELECT block, hash FROM tip").fetchone()
         if tip and tip[0] > client.newest:
             return False
@@ -279,13 +283,15 @@ class EventCache:
     ) -> None:
         """Mark the blocks before each new contract's creation as cached, so that a new cluster does
         not cause a scan of the whole history. This works only if the node keeps old state."""
-        client, database = self._client, self._database
+        client = self._client
+        database = self._database
         seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
         new = set(addresses) - seen
         if not seen or last - first < _SEARCH_BLOCKS * len(new):
             return
         for address in new:
-            absent, present = first - 1, last + 1
+            absent = first - 1
+            present = last + 1
             with suppress(NodeRefused, Unavailable):
                 while present - absent > 1:
                     middle = (absent + present) // 2
@@ -324,7 +330,17 @@ class EventCache:
                 [*wanted.addresses, first, last, *topics],
             )
             logs = (
-                Log(address, _words(words), data, block, block_hash, tx_hash, index, False, second)
+                Log(
+                    address=address,
+                    topics=_words(words),
+                    data=data,
+                    block_number=block,
+                    block_hash=block_hash,
+                    tx_hash=tx_hash,
+                    index=index,
+                    removed=False,
+                    time=second,
+                )
                 for address, words, data, block, block_hash, tx_hash, index, second in rows
             )
             return list(filter(wanted.matches, logs)), last - first + 1

@@ -73,8 +73,10 @@ class FollowedEvents:
         client = self._contract.client
         async with self._turn:
             if await self._is_replaced(block):
-                self._next, self._anchor = self._start, None
-                self._events, self._times = [], {}
+                self._next = self._start
+                self._anchor = None
+                self._events = []
+                self._times = {}
             young_blocks = await client.blocks_in(SETTLED)
             if self._anchor:
                 await self._keep((block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
@@ -114,7 +116,8 @@ class FollowedEvents:
 
     async def _is_replaced(self, known_block: int) -> bool:
         """Whether a reorganisation has removed the last cached block."""
-        client, anchor = self._contract.client, self._anchor
+        client = self._contract.client
+        anchor = self._anchor
         if anchor is None:
             return False
         if known_block < anchor.number and (await client.block()).number < anchor.number:
@@ -187,7 +190,8 @@ class FollowedBook(Generic[_Book]):
             settled, count, young = await self._events.split_until(block)
             source, applied, book = self._settled
             if source is not settled or count < applied:
-                applied, book = 0, self._empty
+                applied = 0
+                book = self._empty
             if applied < count:
                 book = await self._after(book, settled[applied:count])
             self._settled = settled, count, book

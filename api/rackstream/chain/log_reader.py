@@ -191,12 +191,14 @@ class LogReader:
         assert self._origin is not None
         if self._failure is not None and now < self._retry_at:
             raise self._failure
-        block, address = self._origin.block, self._origin.address
+        block = self._origin.block
+        address = self._origin.address
         try:
             found = await self._request(LogFilter([address], []), block, block)
             reason = f"it has none of {address}, which was deployed there"
         except NodeRefused as refusal:
-            found, reason = [], refusal.reason
+            found = []
+            reason = refusal.reason
         if not found:
             self._failure = EventsUnavailable(self.node.host, block, reason)
             self._retry_at = now + _RETRY_SECONDS
@@ -219,16 +221,16 @@ class LogReader:
 def decode_log(entry: dict[str, Any]) -> Log:
     """Decode a log entry from `eth_getLogs` or from a receipt."""
     return Log(
-        parse_address(entry["address"], "address"),
-        tuple(hex_bytes(topic) for topic in entry["topics"]),
-        hex_bytes(entry["data"]),
-        integer(entry["blockNumber"]),
-        hex_bytes(entry["blockHash"]),
-        hex_bytes(entry["transactionHash"]),
-        integer(entry["logIndex"]),
-        bool(entry.get("removed", False)),
+        address=parse_address(entry["address"], "address"),
+        topics=tuple(hex_bytes(topic) for topic in entry["topics"]),
+        data=hex_bytes(entry["data"]),
+        block_number=integer(entry["blockNumber"]),
+        block_hash=hex_bytes(entry["blockHash"]),
+        tx_hash=hex_bytes(entry["transactionHash"]),
+        index=integer(entry["logIndex"]),
+        removed=bool(entry.get("removed", False)),
         # Some nodes have the field, but do not fill it in.
-        integer(entry.get("blockTimestamp") or "0x0") or None,
+        time=integer(entry.get("blockTimestamp") or "0x0") or None,
     )
 
 

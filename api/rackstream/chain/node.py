@@ -265,7 +265,8 @@ def _retry_seconds(header: bytes | None) -> float:
 
 def _redirected(url: str, location: str) -> str:
     """The target of a redirect. User and password are kept only if the server is the same."""
-    old, new = urlsplit(url), urlsplit(urljoin(url, location))
+    old = urlsplit(url)
+    new = urlsplit(urljoin(url, location))
     is_same = (new.scheme, new.netloc) == (old.scheme, old.netloc.rpartition("@")[2])
     return (new._replace(netloc=old.netloc) if is_same else new).geturl()
 
@@ -286,7 +287,8 @@ def _answer(method: str, response: Any) -> Any:
     error = response.get("error")
     if error is None:
         return response["result"]
-    code, message = int(error.get("code", 0)), str(error.get("message", ""))
+    code = int(error.get("code", 0))
+    message = str(error.get("message", ""))
     data = error.get("data")
     if isinstance(data, dict):
         # Some nodes wrap the bytes once more.

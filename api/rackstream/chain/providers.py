@@ -145,7 +145,8 @@ class Providers:
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:
-            self.newest, self._confirmed_at = number, now
+            self.newest = number
+            self._confirmed_at = now
         return self.newest
 
     async def _block(self, which: int | str) -> Block:
@@ -226,7 +227,8 @@ class Providers:
         self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
     ) -> Result:
         """Call `attempt`, and retry while the nodes lag or rate-limit."""
-        lag_pauses, waited = iter(LAG_PAUSES if outwaits_lag else ()), 0.0
+        lag_pauses = iter(LAG_PAUSES if outwaits_lag else ())
+        waited = 0.0
         while True:
             try:
                 return await attempt()
@@ -293,7 +295,8 @@ class Providers:
         return sorted(known, key=lambda node: node.failure is not None) or list(self.nodes)
 
     def _report_switch(self) -> None:
-        before, self._reported = self._reported, self.node
+        before = self._reported
+        self._reported = self.node
         if before is not self._reported and self._on_switch is not None:
             self._on_switch(before, self._reported)
 

@@ -115,7 +115,8 @@ def over(power: int, cluster_id: int) -> int:
 
 def name_of(role: int) -> str | None:
     """Return the name of a platform role or of a cluster's role, or None if it is unknown."""
-    power, cluster_id = role >> 32, role & MAX_CLUSTER_ID
+    power = role >> 32
+    cluster_id = role & MAX_CLUSTER_ID
     if role in _NAMES:
         return _NAMES[role]
     if power in _NAMES and cluster_id:

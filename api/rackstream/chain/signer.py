@@ -130,7 +130,8 @@ class Signer:
 
     async def wait(self, client: ChainClient, step: Step, tx_hash: bytes) -> Receipt:
         """Wait until a submitted step is mined, and return its receipt. Raises if it failed."""
-        deadline, receipt = time.monotonic() + MINING_SECONDS, None
+        deadline = time.monotonic() + MINING_SECONDS
+        receipt = None
         while receipt is None and time.monotonic() < deadline:
             receipt = await client.wait_for_receipt(tx_hash, min(RESEND_SECONDS, MINING_SECONDS))
             if receipt is None and step.nonce is not None:
@@ -221,7 +222,15 @@ async def prepare(client: ChainClient, sender: Address, step: Step, gas_limit: i
     """Build a step's unsigned transaction at current fees. The default nonce is the next one."""
     fees = await client.fees()
     nonce = await client.nonce_of(sender, "pending") if step.nonce is None else step.nonce
-    return Transaction(client.chain_id, nonce, step.to, step.data, gas_limit, fees, step.wei)
+    return Transaction(
+        chain_id=client.chain_id,
+        nonce=nonce,
+        to=step.to,
+        data=step.data,
+        gas_limit=gas_limit,
+        fees=fees,
+        value=step.wei,
+    )
 
 
 @dataclass
@@ -273,7 +282,8 @@ async def send_plan(
     StepsFailed is raised at the end.
     """
     observer = observer or Observer()
-    sent, failures = Sent(), []
+    sent = Sent()
+    failures = []
     while True:
         current = plan if isinstance(plan, Plan) else await plan()
         if any(step == done for step in current.steps for done, _ in sent.mined):
@@ -385,8 +395,10 @@ async def describe_same_deposit(
 ) -> str | None:
     """Return a warning if the sender made the same deposit in the last 24 hours, or else None.
     Older deposits are ignored, so that regular top-ups need no confirmation."""
-    client, since = payments.client, now - SECONDS_A_DAY
-    newest, blocks = (await client.block()).number, _FIRST_SEARCH_BLOCKS
+    client = payments.client
+    since = now - SECONDS_A_DAY
+    newest = (await client.block()).number
+    blocks = _FIRST_SEARCH_BLOCKS
     while blocks < newest and (await client.block(newest - blocks)).time > since:
         blocks *= 2
     async for event in payments.newest_first(

@@ -20,9 +20,16 @@ _TYPE: Final = b"\x02"
 
 # The signed fields in EIP-1559's order, with their JSON-RPC names.
 _FIELDS: Final = (
-    "chainId", "nonce", "maxPriorityFeePerGas", "maxFeePerGas", "gas", "to", "value", "data",
+    "chainId",
+    "nonce",
+    "maxPriorityFeePerGas",
+    "maxFeePerGas",
+    "gas",
+    "to",
+    "value",
+    "data",
     "accessList",
-)  # fmt: skip
+)
 
 
 class Refusal(StrEnum):

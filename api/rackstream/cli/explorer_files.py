@@ -36,7 +36,8 @@ class Creation:
 async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]:
     """Find how each contract was created, including those of offered clusters. Return the
     creations, and a message for each contract whose creation code matches no release."""
-    found, skipped = [], []
+    found = []
+    skipped = []
     async for name, address, block, tx_hash in _contracts(platform):
         # Nodes keep old blocks longer than their index of transactions.
         whole = await platform.client.request("eth_getBlockByNumber", [hex(block), True])

@@ -57,10 +57,8 @@ def add(
     chain_id = asyncio.run(chain_id_of(node_urls(rpc_url)))
     if platform is not None:
         deployments = file_url(platform if "://" in platform else f"https://{platform}")
-        connection, say = (
-            Connection(node_urls(rpc_url), chain_id, deployments),
-            partial(click.echo, err=True),
-        )
+        connection = Connection(node_urls(rpc_url), chain_id, deployments)
+        say = partial(click.echo, err=True)
         page = asyncio.run(join(connection, say, asks=not yes))
         apply_url = apply_url or page
     elif "://" not in deployments:

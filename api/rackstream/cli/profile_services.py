@@ -27,7 +27,8 @@ def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[s
     if service == "statement":
         parser.add_argument("--account")
     given, rest = parser.parse_known_args(arguments)
-    prefix, account = f"RACKSTREAM_{service.upper()}_", getattr(given, "account", None)
+    prefix = f"RACKSTREAM_{service.upper()}_"
+    account = getattr(given, "account", None)
     names = [start + end for start in (prefix, "RACKSTREAM_") for end in ("CHAIN_ID", "RPC_URL")]
     keywords = {}
     has_chain = any(map(os.environ.get, names)) or profiles.load().current is None

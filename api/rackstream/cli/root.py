@@ -141,7 +141,8 @@ class _Program(click.Command):
     def invoke(self, ctx: click.Context) -> None:
         from rackstream.kit.cli.failures import reported
 
-        arguments, file = ctx.args, Path("rackstream.toml")
+        arguments = ctx.args
+        file = Path("rackstream.toml")
         keywords: dict[str, bytes] = {}
         uses_chain = arguments[:1] in (["deposit"], ["session"]) or arguments == ["balance"]
         if self.name in ("statement", "audit") or (self.name == "client" and uses_chain):

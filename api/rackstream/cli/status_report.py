@@ -79,7 +79,8 @@ class Status:
 
 async def read_status(platform: Platform, record: str) -> Status:
     """Read a platform's status. Raises OtherLocalChain if none of its contracts exist."""
-    deployment, released = platform.deployment, platform.deployment.released
+    deployment = platform.deployment
+    released = platform.deployment.released
     if await verification.is_of_another_local_chain(platform):
         raise OtherLocalChain(record, len(released))
     contracts = [
@@ -91,7 +92,12 @@ async def read_status(platform: Platform, record: str) -> Status:
     findings = await verification.findings(platform)
     is_interrupted = deployment.pending is not None
     status = Status(
-        platform.chain_id, record, contracts, findings, deployment.money_note, is_interrupted
+        chain_id=platform.chain_id,
+        record=record,
+        contracts=contracts,
+        findings=findings,
+        money_note=deployment.money_note,
+        is_interrupted=is_interrupted,
     )
     if any(finding.what == "code" for finding in findings):
         return status
@@ -106,35 +112,40 @@ async def read_status(platform: Platform, record: str) -> Status:
 
 
 async def _read_oracle(platform: Platform) -> Oracle:
-    reporters, keys = await read_set(platform), await platform.oracle.reporters()
+    reporters = await read_set(platform)
+    keys = await platform.oracle.reporters()
     registered = [] if reporters.members else await ever_registered(platform)
     quorum = await platform.oracle.quorum() if keys else 0
     return Oracle(keys, quorum, reporters.dispute_window_seconds, next_step(reporters, registered))
 
 
 async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
-    oracle, cluster = platform.oracle, await platform.registry.cluster(cluster_id)
+    oracle = platform.oracle
+    cluster = await platform.registry.cluster(cluster_id)
     reading = await oracle.reading(cluster_id)
     income = await platform.waterfall.state(cluster_id, block=NEXT_BLOCK)
-    symbol, issued, rate = None, 0, 0
+    symbol = None
+    issued = 0
+    rate = 0
     if cluster.share is not None:
         share = ClusterShare(platform.client, cluster.share)
-        symbol, issued = await share.symbol(), await share.total_supply()
+        symbol = await share.symbol()
+        issued = await share.total_supply()
         rate = (await share.read("streamState", block=NEXT_BLOCK)).ratePerSecond
     return ClusterRow(
-        cluster_id,
-        cluster.status,
-        symbol,
-        issued,
-        cluster.authorised_shares,
-        reading.available_gpu_seconds,
-        reading.contracted_gpu_seconds,
-        await oracle.age_seconds(cluster_id, block=NEXT_BLOCK),
-        await oracle.is_stale(cluster_id, block=NEXT_BLOCK),
-        income.received,
-        income.escrowed,
-        income.holders_assigned,
-        rate * SECONDS_A_DAY // RATE_SCALE,
+        cluster_id=cluster_id,
+        status=cluster.status,
+        symbol=symbol,
+        issued=issued,
+        authorised=cluster.authorised_shares,
+        available_gpu_seconds=reading.available_gpu_seconds,
+        contracted_gpu_seconds=reading.contracted_gpu_seconds,
+        reading_age_seconds=await oracle.age_seconds(cluster_id, block=NEXT_BLOCK),
+        is_stale=await oracle.is_stale(cluster_id, block=NEXT_BLOCK),
+        received_usd6=income.received,
+        escrowed_usd6=income.escrowed,
+        holders_usd6=income.holders_assigned,
+        holders_usd6_per_day=rate * SECONDS_A_DAY // RATE_SCALE,
     )
 
 

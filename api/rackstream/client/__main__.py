@@ -53,10 +53,12 @@ def main(profile_key: bytes | None = None) -> int:
     arguments = parser.parse_args()
     known = load_settings(parser, ClientSettings)
     try:
-        url, given = getattr(arguments, "gateway", None), {}
+        url = getattr(arguments, "gateway", None)
+        given = {}
         if url and arguments.command in ("deposit", "session"):
             with httpx.Client(base_url=url, timeout=known.timeout_s) as http:
-                given, url = {"gateway": offered_terms(http).gateway}, None
+                given = {"gateway": offered_terms(http).gateway}
+                url = None
         if url and (known.has_only_api_key or arguments.command == "balance"):
             return _run_by_key(arguments, known)
         settings = load_settings(parser, PayerSettings, **given)
@@ -241,7 +243,8 @@ async def _deposit(
     arguments: argparse.Namespace, wallet: Wallet, payments: InferencePayments
 ) -> None:
     """Deposit dollars. Raises Conflict for a repeated deposit, unless `--again` is given."""
-    own, usd6 = wallet.address, arguments.amount
+    own = wallet.address
+    usd6 = arguments.amount
     await wait_until_idle(payments.client, own, lambda text: print(text, file=sys.stderr))
     if not arguments.again and (
         same := await describe_same_deposit(payments, own, own, usd6, await wallet.now())

@@ -164,8 +164,10 @@ class Client:
         """Return the balance, and the key's limit and expiry. Raises GatewayUnavailable."""
         found = self.get(self._channel_path)
         with self._opening:
-            is_open, before = self._channel is not None, self._spent_before_usd6
-        state, payer = ChannelState.from_json(found), found.get("balanceUsd6")
+            is_open = self._channel is not None
+            before = self._spent_before_usd6
+        state = ChannelState.from_json(found)
+        payer = found.get("balanceUsd6")
         return Balance(
             available_usd6=parse_uint(found.get("roomUsd6"), "roomUsd6", MAX_USD6),
             spent_usd6=state.spent_usd6 - before if is_open else 0,

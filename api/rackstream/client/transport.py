@@ -100,7 +100,8 @@ class PayingTransport(httpx.BaseTransport):
         flow = self._paying.flow(request)
         following = next(flow)
         while True:
-            sent, answer = following, self._transport.handle_request(following)
+            sent = following
+            answer = self._transport.handle_request(following)
             try:
                 if _is_read(sent, request, answer):
                     answer.read()
@@ -135,7 +136,8 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
         flow = self._paying.flow(request)
         following = next(flow)
         while True:
-            sent, answer = following, await self._transport.handle_async_request(following)
+            sent = following
+            answer = await self._transport.handle_async_request(following)
             try:
                 if _is_read(sent, request, answer):
                     await answer.aread()

@@ -385,9 +385,11 @@ class VoucherChannel:
             self.terms.domain, self._signer, self.payer, self.terms.gateway, cumulative_usd6
         )
         self._promised = cumulative_usd6
-        payload, cover = voucher.payload(), 0
+        payload = voucher.payload()
+        cover = 0
         if lock is not None:
-            payload, cover = payload | {"lock": lock.payload()}, lock.cover_usd6
+            payload = payload | {"lock": lock.payload()}
+            cover = lock.cover_usd6
         return SignedVoucher(cumulative_usd6, cover, Payment(offer, payload).to_header())
 
 

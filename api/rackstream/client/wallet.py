@@ -75,7 +75,12 @@ class Wallet:
         """Sign a deposit to the account's own balance. Anybody can submit it until `valid_before`,
         and the submitter pays the gas. `token` is the stablecoin's signing domain."""
         authorization = DepositAuthorization(
-            self.address, self.address, amount_usd6, 0, valid_before, secrets.token_bytes(32)
+            owner=self.address,
+            payer=self.address,
+            amount_usd6=amount_usd6,
+            valid_after=0,
+            valid_before=valid_before,
+            salt=secrets.token_bytes(32),
         )
         message = authorization.message(token, self._terms.payments)
         return authorization, self._signer.sign(message.digest)
@@ -112,13 +117,13 @@ class Wallet:
         """Sign a session key's authorisation. Anybody can submit it until `deadline`, and the
         submitter pays the gas."""
         authorization = SessionAuthorization(
-            self.address,
-            parse_address(key, "key"),
-            self._terms.gateway,
-            limit_usd6,
-            expires_at,
-            (await self.account()).nonce,
-            deadline,
+            payer=self.address,
+            key=parse_address(key, "key"),
+            gateway=self._terms.gateway,
+            limit_usd6=limit_usd6,
+            expires_at=expires_at,
+            nonce=(await self.account()).nonce,
+            deadline=deadline,
         )
         message = authorization.message(self._terms.domain)
         return authorization, self._signer.sign(message.digest)
@@ -163,12 +168,12 @@ class Wallet:
         signed = sign_transaction(
             self._signer,
             Transaction(
-                self._terms.chain_id,
-                await self._client.nonce_of(self.address, "pending"),
-                to,
-                data,
-                gas * _GAS_PERCENT // 100,
-                await self._client.fees(),
+                chain_id=self._terms.chain_id,
+                nonce=await self._client.nonce_of(self.address, "pending"),
+                to=to,
+                data=data,
+                gas_limit=gas * _GAS_PERCENT // 100,
+                fees=await self._client.fees(),
             ),
         )
         await self._client.send_raw(signed.raw)

@@ -105,7 +105,8 @@ def current() -> Release:
     ape and return the result instead."""
     if not contract_build.is_checkout() or contract_build.is_released():
         return contract_releases.load(contract_releases.newest_name())
-    newest, here = contract_releases.load(contract_releases.finished()[-1]), compiled()
+    newest = contract_releases.load(contract_releases.finished()[-1])
+    here = compiled()
     return newest if newest.contracts == here.contracts else here
 
 

@@ -80,7 +80,8 @@ def ensure_compiled(
     A lock file makes other processes wait. `load` compiles what ape's cache lacks (default: ape).
     """
     build = root / ".build"
-    ape_cache, mark = build / "__local__.json", build / "compiled.json"
+    ape_cache = build / "__local__.json"
+    mark = build / "compiled.json"
     with _locked(build):
         digests = _digests(root)
         stale = _stale(root, digests, ape_cache, mark)

@@ -88,7 +88,14 @@ def _serve(settings: GatewaySettings) -> int:
         listen(settings.host, settings.port) as socket,
         database_of(settings.database_url, settings.data_dir, name) as url,
     ):
-        gateway = Gateway(settings, signer, deployment, fleet, url, clock_of(settings))
+        gateway = Gateway(
+            settings=settings,
+            signer=signer,
+            deployment=deployment,
+            fleet=fleet,
+            database_url=url,
+            clock=clock_of(settings),
+        )
         _collect_garbage_less()
         app = create_app(gateway, settings.unpaid_per_second, settings.cors_origins)
         return serve(app, socket, gateway.run, patience_seconds=settings.patience_s)

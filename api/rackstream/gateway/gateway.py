@@ -146,12 +146,12 @@ class Gateway:
 
     def _assemble_runtime(self, signer: Signer) -> None:
         self._runtime = Runtime(
-            self._settings,
-            LocalSigner(signer),
-            self._client,
-            self._database,
-            self._clock,
-            self.metrics,
+            settings=self._settings,
+            account=LocalSigner(signer),
+            client=self._client,
+            database=self._database,
+            clock=self._clock,
+            metrics=self.metrics,
             plan=lambda: planned_day(self._settings.collect_s),
             turn=self._processes.sending if self._is_shared else nullcontext,
         )
@@ -505,7 +505,8 @@ class Gateway:
 
     async def _enable_exact_scheme(self) -> None:
         """Enable x402 payments (scheme `exact`) if the stablecoin supports them."""
-        coin, chain_id = self._stablecoin, self._deployment.chain_id
+        coin = self._stablecoin
+        chain_id = self._deployment.chain_id
         if not await coin.takes_authorizations():
             _log.warning(
                 "x402 is disabled: the stablecoin has no EIP-3009 with signatures as bytes"

@@ -103,13 +103,13 @@ class Terms:
         if isinstance(refusal, LockNeeded):
             extra["lock"] = {"cumulativeUsd6": str(refusal.cover_usd6), "until": refusal.until}
         return Offer(
-            VOUCHER_SCHEME,
-            network_of(self.chain_id),
-            max_usd6,
-            self.stablecoin,
-            self.payments,
-            VOUCHER_TIMEOUT_SECONDS,
-            extra,
+            scheme=VOUCHER_SCHEME,
+            network=network_of(self.chain_id),
+            amount=max_usd6,
+            asset=self.stablecoin,
+            pay_to=self.payments,
+            max_timeout_seconds=VOUCHER_TIMEOUT_SECONDS,
+            extra=extra,
         )
 
 
@@ -212,7 +212,8 @@ class PaymentMethods:
         The payment alone cannot identify a retry, because anybody can copy a settled x402 payment
         from the chain. An invalid payment raises InvalidInput, BadSignature or BadApiKey.
         """
-        header, text = headers.get(PAYMENT_SIGNATURE_HEADER), headers.get(IDEMPOTENCY_HEADER)
+        header = headers.get(PAYMENT_SIGNATURE_HEADER)
+        text = headers.get(IDEMPOTENCY_HEADER)
         if header is None:
             api_key = None if text is None else api_key_of(headers)
             if text is None or api_key is None:

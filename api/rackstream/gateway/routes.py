@@ -293,7 +293,8 @@ def _channel_json(gateway: Gateway, channel: Channel) -> dict[str, Any]:
         room = max(channel.room_usd6(now), 0)
         refusal = None if room else channel.shortage(1, now)
     except PaymentRefused as error:
-        room, refusal = 0, error.message
+        room = 0
+        refusal = error.message
     return {
         "payer": channel.payer.address,
         "key": channel.key,

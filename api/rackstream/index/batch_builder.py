@@ -100,10 +100,15 @@ async def build_batch(
             cluster_id = ClusterId(int.from_bytes(log.topics[at]))
         batch.events.append(
             StoredEvent(
-                log.block_number, log.index, log.address, cluster_id, log.tx_hash,
-                b"".join(log.topics), log.data,
+                block_number=log.block_number,
+                log_index=log.index,
+                contract=log.address,
+                cluster_id=cluster_id,
+                tx_hash=log.tx_hash,
+                topics=b"".join(log.topics),
+                data=log.data,
             )
-        )  # fmt: skip
+        )
         if event is not None and event.name in _REPLAYED.get(contract.name, ()):
             assert cluster_id is not None
             fields = event.decode(log.topics, log.data)
@@ -115,7 +120,9 @@ async def build_batch(
 
 
 async def _load(store: ChainIndexStore, replayed: Iterable[_Replayed]) -> _States:
-    states, owners, split = _States(), set[tuple[ClusterId, Address]](), set[ClusterId]()
+    states = _States()
+    owners = set[tuple[ClusterId, Address]]()
+    split = set[ClusterId]()
     for item in replayed:
         name = item.event.name
         if name == "IncomeDistributed":
@@ -141,9 +148,11 @@ async def _load(store: ChainIndexStore, replayed: Iterable[_Replayed]) -> _State
 def _replay_block(
     batch: IndexBatch, states: _States, block: int, time: int, events: Iterable[_Replayed]
 ) -> None:
-    ledgers, split = dict[ClusterId, ShareReplay](), set[ClusterId]()
+    ledgers = dict[ClusterId, ShareReplay]()
+    split = set[ClusterId]()
     for item in events:
-        cluster_id, event = item.cluster_id, item.event
+        cluster_id = item.cluster_id
+        event = item.event
         fields = event.fields
         if event.name in LEDGER_EVENTS:
             ledger = ledgers.setdefault(cluster_id, states.ledgers[cluster_id])
@@ -182,10 +191,15 @@ def _pay(batch: IndexBatch, item: _Replayed, kind: str, account: Address, paid_t
     log = item.event.log
     batch.payments.append(
         StoredPayment(
-            log.block_number, log.index, item.cluster_id, kind, account, paid_to,
-            item.event.fields["amountUsd6"],
+            block_number=log.block_number,
+            log_index=log.index,
+            cluster_id=item.cluster_id,
+            kind=kind,
+            account=account,
+            paid_to=paid_to,
+            amount_usd6=item.event.fields["amountUsd6"],
         )
-    )  # fmt: skip
+    )
 
 
 def _last_successor(ledger: ShareReplay, account: Address) -> Address:

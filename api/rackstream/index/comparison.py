@@ -158,14 +158,14 @@ class IndexComparison:
         stream = (await self._store.streams([cluster_id])).get(cluster_id, IncomeIndex())
         income, capital = await self._store.paid(cluster_id, key)
         return _Figures(
-            state.balance,
-            state.income.units,
-            state.claimed_usd6,
-            state.earned(stream.at(position.time)),
+            balance=state.balance,
+            earning_shares=state.income.units,
+            claimed_usd6=state.claimed_usd6,
+            earned=state.earned(stream.at(position.time)),
             # A lost wallet's income payments are compared in its successor's account.
-            0 if state.successor else income,
-            capital,
-            (await self._store.splits([cluster_id])).get(cluster_id, SplitTotals()),
+            income_payments_usd6=0 if state.successor else income,
+            capital_payments_usd6=capital,
+            split=(await self._store.splits([cluster_id])).get(cluster_id, SplitTotals()),
         )
 
     async def _reported(
@@ -176,17 +176,36 @@ class IndexComparison:
         waterfall = Waterfall(self._client, addresses["Waterfall"])
         income = await waterfall.state(cluster_id, block=block)
         split = SplitTotals(
-            income.operator_assigned, income.tranches_assigned, income.reserve_assigned,
+            income.operator_assigned,
+            income.tranches_assigned,
+            income.reserve_assigned,
             income.holders_assigned,
-        )  # fmt: skip
+        )
         if payee is not None:
             interest = await share.interest_state(owner, payee, block=block)
             claimed = interest.claimed_usd6
-            return _Figures(0, interest.units, claimed, interest.earned, claimed, 0, split)
+            return _Figures(
+                balance=0,
+                earning_shares=interest.units,
+                claimed_usd6=claimed,
+                earned=interest.earned,
+                income_payments_usd6=claimed,
+                capital_payments_usd6=0,
+                split=split,
+            )
         proceeds = CapitalProceeds(self._client, addresses["CapitalProceeds"])
         state, capital = await asyncio.gather(
             share.account_state(owner, block=block),
             proceeds.read("capitalPaidUsd6", cluster_id, owner, block=block),
         )
-        earning, claimed = state.balance - state.assigned, state.claimed_usd6
-        return _Figures(state.balance, earning, claimed, state.earned, claimed, capital, split)
+        earning = state.balance - state.assigned
+        claimed = state.claimed_usd6
+        return _Figures(
+            balance=state.balance,
+            earning_shares=earning,
+            claimed_usd6=claimed,
+            earned=state.earned,
+            income_payments_usd6=claimed,
+            capital_payments_usd6=capital,
+            split=split,
+        )

@@ -118,14 +118,17 @@ class ChainIndexer:
         known = await self._store.block_until(newest)
         if known is None or await self._has(known):
             return position
-        low, high, kept = -1, known.number, -1
+        low = -1
+        high = known.number
+        kept = -1
         while low + 1 < high:
             middle = (low + high) // 2
             stored = await self._store.block_until(middle)
             if stored is None:
                 low = middle
             elif await self._has(stored):
-                low, kept = middle, stored.number
+                low = middle
+                kept = stored.number
             else:
                 high = stored.number
         _log.warning("chain reorganised", from_block=known.number, to_block=kept)
@@ -146,12 +149,15 @@ class ChainIndexer:
         known = {contract.address for contract in await self._store.contracts()}
         await self._store.add_contracts(
             IndexedContract(
-                record.address, name, None, record.block,
+                record.address,
+                name,
+                None,
+                record.block,
                 None if self.position is None else record.block,
             )
             for name, record in deployment.singletons.items()
             if name not in NOT_INDEXED and record.address not in known
-        )  # fmt: skip
+        )
 
     def _next_block(self, contracts: Collection[IndexedContract]) -> int:
         if self.position is None:
@@ -166,7 +172,8 @@ class ChainIndexer:
         first = starts[0]
         chosen = {contract.address: contract for contract in behind if contract.next_block == first}
         last = min(position.number, first + self._range_blocks - 1, *(at - 1 for at in starts[1:]))
-        batch, following = IndexBatch(), None
+        batch = IndexBatch()
+        following = None
         if first <= position.number:
             batch, end = await self._read(chosen, first, last)
             following = end.number + 1 if end.number < position.number else None

@@ -341,11 +341,17 @@ class IndexQueries:
             found = await index.payments(account, place, limit, sales)
         return [
             IncomePayment(
-                EventPosition(paid.block_number, paid.log_index), time, paid.cluster_id, paid.kind,
-                paid.amount_usd6, paid.account, paid.paid_to, tx_hash,
+                position=EventPosition(paid.block_number, paid.log_index),
+                time=time,
+                cluster_id=paid.cluster_id,
+                kind=paid.kind,
+                amount_usd6=paid.amount_usd6,
+                account=paid.account,
+                paid_to=paid.paid_to,
+                tx_hash=tx_hash,
             )
             for paid, time, tx_hash in found
-        ]  # fmt: skip
+        ]
 
 
 async def _position(index: IndexSnapshot) -> IndexedBlock:

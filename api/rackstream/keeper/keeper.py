@@ -92,12 +92,12 @@ class Keeper:
         reporters = self._directory.reporter_urls if self._follows else settings.reporters
         self._finders = task_finders(settings, context, self._http, reporters)
         self._runtime = Runtime(
-            settings,
-            LocalSigner(signer),
-            client,
-            Database(database_url),
-            clock,
-            self.metrics,
+            settings=settings,
+            account=LocalSigner(signer),
+            client=client,
+            database=Database(database_url),
+            clock=clock,
+            metrics=self.metrics,
             plan=lambda: planned_day(platform.registry, settings.interval_s),
             day_limit_wei=settings.day_wei,
         )
@@ -207,7 +207,8 @@ class Keeper:
             receipt = None if tx_hash in self._costs else await self._client.receipt(tx_hash)
             if receipt is not None:
                 self._costs[tx_hash] = receipt.cost
-        spent, limit = sum(self._costs.values()), self._settings.day_wei
+        spent = sum(self._costs.values())
+        limit = self._settings.day_wei
         self.metrics.budget(spent, limit)
         is_over = spent >= limit
         if is_over and not self._is_over_budget:

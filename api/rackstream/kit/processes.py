@@ -328,7 +328,8 @@ class Supervisor:
             self._watcher.join()
         self.release([service for service in self._services if isinstance(service, Program)])
         with self._lock:
-            services, self._services = list(reversed(self._services)), []
+            services = list(reversed(self._services))
+            self._services = []
         for service in services:
             try:
                 service.stop()

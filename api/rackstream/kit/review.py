@@ -45,7 +45,9 @@ class Review:
     def of(cls, plan: Plan) -> Review:
         """Sort a plan's terms into a review. The terms must already include the clusters'
         notices."""
-        risks, protections, details = list[Point](), list[Point](), list[str]()
+        risks = list[Point]()
+        protections = list[Point]()
+        details = list[str]()
         names_cluster = len(set(plan.invests_in)) > 1
         for term in plan.terms:
             if _RISK.match(term):

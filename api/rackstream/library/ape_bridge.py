@@ -52,12 +52,12 @@ def ape_connection(deployments: Path | str | None, account: str | AccountAPI | N
     url = node_url()
     records = records_of(deployments)
     return Connection(
-        [url],
-        connected_chain_id(),
-        records,
-        signer_of(account) if isinstance(account, AccountAPI) else account,
-        Connection.options_for(url, None if records == str(DIRECTORY) else records),
-        find_signer,
-        current,
-        read_terms,
+        urls=[url],
+        chain_id=connected_chain_id(),
+        deployments=records,
+        account=signer_of(account) if isinstance(account, AccountAPI) else account,
+        options=Connection.options_for(url, None if records == str(DIRECTORY) else records),
+        find_signer=find_signer,
+        current=current,
+        read_notices=read_terms,
     )

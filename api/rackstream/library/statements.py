@@ -48,7 +48,8 @@ show = Verb("statement", _show, Needs())
 
 def table(statement: IncomeStatement) -> Table:
     """Tabulate a statement by month, omitting months without income or payments."""
-    columns, rates = statement.amounts, statement.rates
+    columns = statement.amounts
+    rates = statement.rates
     for title in ("interest paid", "trades"):
         if not columns[title]:
             del columns[title]

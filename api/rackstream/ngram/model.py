@@ -131,7 +131,8 @@ def _ranked(counter: Counter[str]) -> Followers:
 
 
 def _draw(followers: Followers, temperature: float, random: Random) -> str:
-    tokens, sums = followers.tokens, followers.sums
+    tokens = followers.tokens
+    sums = followers.sums
     if len(tokens) == 1 or temperature == 0:
         return tokens[0]
     if temperature == 1:

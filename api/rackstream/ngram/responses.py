@@ -78,9 +78,13 @@ class Generation:
         tail = b',"usage":null}\n\n' if includes_usage else b"}\n\n"
         start = b"data: " + head + b',"choices":[{"index":0,'
         if self.kind == "chat":
-            before, after, nothing = b'"delta":{"content":', b"}", b'"delta":{}'
+            before = b'"delta":{"content":'
+            after = b"}"
+            nothing = b'"delta":{}'
         else:
-            before, after, nothing = b'"text":', b"", b'"text":""'
+            before = b'"text":'
+            after = b""
+            nothing = b'"text":""'
         before = start + before
         after += b',"logprobs":null,"finish_reason":null}]' + tail
         pieces = [before + _spelled(piece) + after for piece in self.completion.pieces]

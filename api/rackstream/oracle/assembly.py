@@ -38,7 +38,15 @@ def open_reporter(settings: OracleSettings) -> Iterator[Reporter]:
     archive = load_archive(settings)
     name = f"reporter_{signer.address[2:].lower()}"
     with database_of(settings.database_url, settings.data_dir, name) as url:
-        yield Reporter(settings, signer, transmitter, deployment, schedule, archive, url)
+        yield Reporter(
+            settings=settings,
+            signer=signer,
+            transmitter=transmitter,
+            deployment=deployment,
+            schedule=schedule,
+            archive=archive,
+            database_url=url,
+        )
 
 
 def load_deployment(settings: OracleSettings) -> Deployment:

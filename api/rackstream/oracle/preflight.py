@@ -136,7 +136,8 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
 
 async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
     platform = Platform(client, setup.deployment)
-    oracle, registry = platform.oracle, platform.registry
+    oracle = platform.oracle
+    registry = platform.registry
     async for finding in chain.deployed(client, setup.deployment):
         yield finding
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
@@ -196,7 +197,8 @@ async def _reporters(setup: Setup, client: ChainClient) -> tuple[Address, ...]:
 async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Finding]:
     """Show which accounts sign reports and send transactions. Check that their keys are
     available."""
-    signer, transmitter = setup.signer, setup.transmitter
+    signer = setup.signer
+    transmitter = setup.transmitter
     if transmitter.address == signer.address:
         yield good("keys", f"{signer.address} signs the reports and pays for transactions")
     else:
@@ -226,9 +228,11 @@ async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Fin
 async def _agents(setup: Setup, client: ChainClient, database: Database) -> AsyncIterator[Finding]:
     """Find the agents that are sending no samples, including agents that never sent any."""
     platform = Platform(client, setup.deployment)
-    oracle, registry = platform.oracle, platform.registry
+    oracle = platform.oracle
+    registry = platform.registry
     now = await chain.now(setup.settings, client)
-    batches, gpu_sets = BatchStore(database), GpuSetStore(database)
+    batches = BatchStore(database)
+    gpu_sets = GpuSetStore(database)
     for number in range(1, await registry.cluster_count() + 1):
         if not await oracle.next_epoch(number):
             continue
@@ -286,7 +290,8 @@ async def _public_url(
 
 
 async def _with_published_peers(setup: Setup, client: ChainClient) -> tuple[Setup, Finding]:
-    settings, oracle = setup.settings, setup.deployment.address_of("MetricsOracle")
+    settings = setup.settings
+    oracle = setup.deployment.address_of("MetricsOracle")
     directory = Directory(client, oracle, settings.platform_url)
     try:
         await directory.refresh()
@@ -345,7 +350,8 @@ async def _manifests(
         )
     registry = Platform(client, setup.deployment).registry
     epoch = epoch_at(await chain.now(setup.settings, client))
-    missing, are_answering = [], False
+    missing = []
+    are_answering = False
     for number in range(1, await registry.cluster_count() + 1):
         if (await registry.cluster(number)).status is ClusterStatus.RETIRED:
             continue

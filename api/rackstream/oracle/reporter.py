@@ -242,12 +242,12 @@ class Reporter:
     def _build_transmission(self, transmitter: SigningAccount) -> None:
         """Build the parts that send agreed reports to the chain."""
         self._runtime = Runtime(
-            self._settings,
-            transmitter,
-            self._client,
-            self._database,
-            self._clock,
-            self.metrics,
+            settings=self._settings,
+            account=transmitter,
+            client=self._client,
+            database=self._database,
+            clock=self._clock,
+            metrics=self.metrics,
             plan=lambda: planned_day(self._watch.oracle, self._watch.registry),
         )
         self._transmitter = Transmitter(
@@ -468,7 +468,8 @@ class Reporter:
 
     async def _exchange_urls(self) -> None:
         """Adopt the peers' published URLs, and publish this reporter's own."""
-        directory, settings = self._directory, self._settings
+        directory = self._directory
+        settings = self._settings
         for address, url in (directory.reporters | settings.peers).items():
             if address != self.address:
                 self._peers[address] = Peer(address, url, self._http)

@@ -25,10 +25,23 @@ _UNIQUE_NAMES: Final = ("container_ip", "uuid", "gpu uuid", "serial", "serial nu
 """The names of the columns that identify a GPU uniquely, even across hosts."""
 
 _TIME: Final = Column("time", ("timestamp_anon", *TIME_NAMES))
-_VALUE: Final = Column("value", (
-    "value", "utilization.gpu", "DCGM_FI_DEV_GPU_UTIL", "gpu_gfx_activity", "gpu utilization",
-    "gpu utilisation", "gpu util", "gpu use", "gpu usage", "utilization", "utilisation", "util",
-))  # fmt: skip
+_VALUE: Final = Column(
+    "value",
+    (
+        "value",
+        "utilization.gpu",
+        "DCGM_FI_DEV_GPU_UTIL",
+        "gpu_gfx_activity",
+        "gpu utilization",
+        "gpu utilisation",
+        "gpu util",
+        "gpu use",
+        "gpu usage",
+        "utilization",
+        "utilisation",
+        "util",
+    ),
+)
 _INDEX: Final = Column(
     "index", ("gpu", "gpu id", "gpu index", "pci.bus_id", "device", "index"), is_required=False
 )
@@ -122,10 +135,13 @@ class GpuRows:
         has_index = is_unique and "index" in rows
         is_absent = cache(lambda gpu: is_placeholder(gpu) or (has_index and not gpu.strip("0")))
         for row, at_us, (_, _, busy, gpu, host, index) in self.timed:
-            busy_bps, identity, needs_host = parse(busy, row), gpu.strip(), has_host
+            busy_bps = parse(busy, row)
+            identity = gpu.strip()
+            needs_host = has_host
             if busy_bps is not None and is_absent(identity):
                 # A GPU without a serial number is known by its host and index.
-                identity, needs_host = index.strip(), True
+                identity = index.strip()
+                needs_host = True
                 if gpu.strip() and is_placeholder(identity):
                     rule = f"names no GPU: {rows.layout.remedy('gpu=NAME')}"
                     raise bad_cell(rows.place("gpu").name, gpu, row, rule)
@@ -142,7 +158,8 @@ class GpuRows:
                 yield row, (at_us + 500) // 1_000, busy_bps, identity
 
     def _select_gpus(self) -> None:
-        others, pattern = self._rows.other_columns(), self._pattern.casefold()
+        others = self._rows.other_columns()
+        pattern = self._pattern.casefold()
         names = {i: name for i, name in others.items() if fnmatchcase(name.casefold(), pattern)}
         if not names:
             raise TableRefused(f"no column besides the time matches {shown(self._pattern)}")

@@ -334,7 +334,8 @@ def _series(identity: str, rows: _Rows, interval: int) -> TraceSeries:
 def _held(series: TraceSeries, interval: int) -> TraceSeries:
     """Upsample a series by repeating each sample in equal steps of at most the maximum interval."""
     pieces = _pieces(interval)
-    at_ms, busy_bps = array("q"), array("H")
+    at_ms = array("q")
+    busy_bps = array("H")
     for (at, following), busy in zip(pairwise(series.at_ms), series.busy_bps, strict=False):
         gap = following - at
         covered = gap if 2 * gap <= 3 * interval else interval

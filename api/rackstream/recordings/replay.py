@@ -76,18 +76,19 @@ class _Playback:
             first_turn = max(after_ms - start, 0) // self._period_ms
             turns = range(first_turn, (until_ms - start) // self._period_ms + 1)
         for turn in turns:
-            passed_ms, passed_mj = turn * self._period_ms, turn * self._period_mj
+            passed_ms = turn * self._period_ms
+            passed_mj = turn * self._period_mj
             first = bisect_right(self._at_ms, after_ms - passed_ms)
             last = bisect_right(self._at_ms, until_ms - passed_ms)
             for index in range(first, last):
                 busy = self._busy_bps[index]
                 yield Sample(
-                    self._gpu,
-                    self._at_ms[index] + passed_ms,
-                    busy,
-                    busy if is_billable else 0,
-                    self._energy_mj[index] + passed_mj,
-                    0,
+                    gpu=self._gpu,
+                    at_ms=self._at_ms[index] + passed_ms,
+                    busy_bps=busy,
+                    billable_bps=busy if is_billable else 0,
+                    energy_mj=self._energy_mj[index] + passed_mj,
+                    xid=0,
                 )
 
 

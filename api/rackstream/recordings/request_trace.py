@@ -26,21 +26,46 @@ from rackstream.tables.times import DATE, TIME_NAMES, TimedRows
 COLUMNS: Final = (
     Column("time", ("TIMESTAMP", *TIME_NAMES)),
     DATE,
-    Column("input", (
-        "ContextTokens", "prompt tokens", "input tokens", "tokens prompt", "request tokens",
-        "input length", "num prefill tokens",
-    )),
-    Column("output", (
-        "GeneratedTokens", "completion tokens", "output tokens", "tokens completion",
-        "response tokens", "output length", "num decode tokens",
-    )),
-    Column("count", (
-        "num model requests", "api requests", "num requests", "request count", "total requests",
-        "number of requests", "requests",
-    ), is_required=False),
+    Column(
+        "input",
+        (
+            "ContextTokens",
+            "prompt tokens",
+            "input tokens",
+            "tokens prompt",
+            "request tokens",
+            "input length",
+            "num prefill tokens",
+        ),
+    ),
+    Column(
+        "output",
+        (
+            "GeneratedTokens",
+            "completion tokens",
+            "output tokens",
+            "tokens completion",
+            "response tokens",
+            "output length",
+            "num decode tokens",
+        ),
+    ),
+    Column(
+        "count",
+        (
+            "num model requests",
+            "api requests",
+            "num requests",
+            "request count",
+            "total requests",
+            "number of requests",
+            "requests",
+        ),
+        is_required=False,
+    ),
     Column("cache_read", ("cache read input tokens",), is_required=False),
     Column("cache_write", ("cache creation input tokens",), is_required=False),
-)  # fmt: skip
+)
 
 MAX_TOKENS: Final = 1_000_000
 """The maximum number of tokens in a prompt, and also in a response. No model supports more."""
@@ -142,7 +167,8 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
     adds_cached = rows.place("input").is_named(["input tokens"])
     for row, at, (_, _, prompt, response, count, *cached) in timed:
         if count and (parse_count(count, ",") or 0) > 1:
-            name, remedy = rows.place("count").name, layout.remedy("count=-")
+            name = rows.place("count").name
+            remedy = layout.remedy("count=-")
             rule = "counts several requests: use a log with a row for each. If the row is one,"
             raise bad_cell(name, count, row, f"{rule} {remedy}")
         read = inputs.parse(prompt, row)

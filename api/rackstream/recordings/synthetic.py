@@ -41,7 +41,15 @@ def self_made_trace(gpus: int = 24, hours: int = 24, interval_seconds: int = 60)
     """Generate the synthetic GPU trace that `self_made_rows` also describes. Raises OutOfRange."""
     series = tuple(_all_series(gpus, hours, interval_seconds))
     rows = sum(len(track.at_ms) for track in series)
-    return Trace(SELF_MADE, series, rows, 0, 0, (), interval_seconds * 1_000)
+    return Trace(
+        name=SELF_MADE,
+        series=series,
+        rows=rows,
+        repeated_rows=0,
+        rows_without_value=0,
+        left_out=(),
+        interval_ms=interval_seconds * 1_000,
+    )
 
 
 def self_made_llm_trace(requests: int = 600, seconds: int = 300) -> LlmTrace:
@@ -103,7 +111,8 @@ def _all_series(gpus: int, hours: int, interval: int) -> Iterator[TraceSeries]:
 
 
 def _series(gpu: int, ticks: int, interval: int) -> TraceSeries:
-    at_ms, busy_bps = array("q"), array("H")
+    at_ms = array("q")
+    busy_bps = array("H")
     chance = Random(_SEED + gpu)  # noqa: S311 - invented data, nothing secret
     # Every fifth container starts late and stops early.
     comes, leaves = (ticks // 8, ticks - ticks // 6) if gpu % 5 == 4 else (0, ticks)

@@ -51,8 +51,11 @@ class Runtime:
         day_limit_wei: int | None = None,
         turn: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
     ) -> None:
-        self._client, self._database, self._clock = client, database, clock
-        self._metrics, self._data_dir = metrics, settings.data_dir
+        self._client = client
+        self._database = database
+        self._clock = clock
+        self._metrics = metrics
+        self._data_dir = settings.data_dir
         transactions = TransactionStore(database)
         self._balance = BalanceForecaster(
             client=client,

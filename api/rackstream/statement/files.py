@@ -142,10 +142,12 @@ def _money(usd6: int) -> tuple[Decimal, int]:
 def to_json(statement: IncomeStatement) -> dict[str, Any]:
     """Encode the statement as JSON. Amounts are strings, as they can exceed JavaScript's
     integers."""
-    tables, rates = _tables(statement), statement.rates
+    tables = _tables(statement)
+    rates = statement.rates
 
     def table(title: str) -> dict[str, object]:
-        (columns, rows), amounts = tables[title], statement.amounts[title]
+        columns, rows = tables[title]
+        amounts = statement.amounts[title]
         found: dict[str, object] = {"usd6": str(sum(usd6 for _, usd6 in amounts))}
         if rates:
             total = rates.total_down(amounts)
@@ -221,10 +223,8 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
     for title, (columns, rows) in _tables(statement).items():
         kind = title.removesuffix(" out").replace(" ", "-")
         if statement.rates:
-            columns, rows = (
-                (*columns, "rate_source"),
-                [(*row, statement.rates.source) for row in rows],
-            )
+            columns = (*columns, "rate_source")
+            rows = [(*row, statement.rates.source) for row in rows]
         target = path.with_name(f"{path.stem}-{kind}.csv")
         # Do not leave the rows of an earlier statement in this file.
         if title in _OPTIONAL and not rows and not target.exists():
@@ -275,7 +275,8 @@ def _lay_out(sheet: Worksheet) -> None:
     from openpyxl.styles import Alignment
     from openpyxl.worksheet.properties import PageSetupProperties
 
-    left, right = Alignment(horizontal="left"), Alignment(horizontal="right")
+    left = Alignment(horizontal="left")
+    right = Alignment(horizontal="right")
     for row in sheet.iter_rows():
         for cell in row:
             cell.alignment = left if cell.column == 1 else right

@@ -65,14 +65,25 @@ class LoanPayouts(EventReader):
         facility = Facility(self._client, loan.address)
         state = await facility.loan(block=self._to)
         debt = DebtReplay(state.terms.rate_bps)
-        replay, payouts = _LenderReplay(lender, debt), list[Payout]()
+        replay = _LenderReplay(lender, debt)
+        payouts = list[Payout]()
         async for event in self._events_oldest_first(facility, _EVENTS, self._start, self._to):
             at = await self._time_of(event)
             debt.advance(at)
             for kind, amount in replay.apply(event).items():
                 if amount and year.contains(at):
-                    payee, tx_hash = event.fields["payee"], Digest(event.log.tx_hash)
-                    payouts.append(Payout(year.time(at), loan, kind, amount, payee, tx_hash))
+                    payee = event.fields["payee"]
+                    tx_hash = Digest(event.log.tx_hash)
+                    payouts.append(
+                        Payout(
+                            at=year.time(at),
+                            share=loan,
+                            kind=kind,
+                            amount_usd6=amount,
+                            paid_to=payee,
+                            tx_hash=tx_hash,
+                        )
+                    )
         debt.advance(await self._block_time(self._to))
         for what, computed, reported in (
             ("interest", debt.interest_up, state.interest_usd6),
@@ -100,7 +111,9 @@ class _LenderReplay:
         """Apply an event, and return what it paid to the lender."""
         fields = event.fields
         if event.name == "Transfer":
-            sender, receiver, units = fields["from"], fields["to"], fields["value"]
+            sender = fields["from"]
+            receiver = fields["to"]
+            units = fields["value"]
             self._supply += units * (sender == NOBODY)
             self._balance += units * ((receiver == self.lender) - (sender == self.lender))
         elif event.name == "Lent":

@@ -82,8 +82,11 @@ class StatementReader(EventReader):
         """
         to = await self._client.block()
         shares = await self._shares_of(holder, to)
-        wallets, earned, paid = {holder}, list[EarnedDay](), list[Payout]()
-        loan_wallets, interest = list[Address](), list[Payout]()
+        wallets = {holder}
+        earned = list[EarnedDay]()
+        paid = list[Payout]()
+        loan_wallets = list[Address]()
+        interest = list[Payout]()
         pledged = None
         if self._platform.deployment.find(ShareLoans.ABI) is not None:
             pledged = ShareLoanPayments(self._platform, year, to.number)
@@ -95,7 +98,8 @@ class StatementReader(EventReader):
             borrowed = await _loans_of(pledged, share, own, events) if pledged else {}
             loan_wallets += borrowed
             held = _HolderWallets(own, _collateral_of(borrowed, events) - own)
-            history, family = _History(share, held, year), held.family
+            history = _History(share, held, year)
+            family = held.family
             await self._replay(history, family, events, to)
             try:
                 await self._compare(contract, history, held, events, to)
@@ -155,7 +159,8 @@ class StatementReader(EventReader):
         }
         if not by_address:
             return []
-        events, me = contract_abi(ClusterShare.ABI).events, address_word(holder)
+        events = contract_abi(ClusterShare.ABI).events
+        me = address_word(holder)
         found = set[Address]()
         for topics in (
             [events["Transfer"].topic, None, me],
@@ -239,7 +244,8 @@ class StatementReader(EventReader):
         year: Year,
         to: Block,
     ) -> list[Payout]:
-        claims, successors = list[tuple[DecodedEvent, PaymentKind, Address]](), {}
+        claims = list[tuple[DecodedEvent, PaymentKind, Address]]()
+        successors = {}
         for event in events:
             if event.name == "HolderRecovered":
                 successors[event.fields["lost"]] = event.fields["replacement"]
@@ -264,12 +270,12 @@ class StatementReader(EventReader):
         )
         return [
             Payout(
-                year.time(at),
-                share,
-                kind,
-                event.fields["amountUsd6"],
-                payee,
-                Digest(event.log.tx_hash),
+                at=year.time(at),
+                share=share,
+                kind=kind,
+                amount_usd6=event.fields["amountUsd6"],
+                paid_to=payee,
+                tx_hash=Digest(event.log.tx_hash),
             )
             for (event, kind, payee), at in zip(claims, times, strict=True)
             if year.contains(at)
@@ -317,14 +323,17 @@ class _History:
 
     def apply(self, event: DecodedEvent) -> None:
         """Apply an event for which `_changes_income` is true."""
-        fields, now = event.fields, self._now
+        fields = event.fields
+        now = self._now
         # Read the index before the supply changes. A change adds a remainder to the index, and that
         # remainder belongs to the holders after the change.
         index = self._index.at(now)
         if event.name == "StreamFunded":
             self._index.fund(now, fields["amountUsd6"])
         elif event.name == "Transfer":
-            sender, receiver, units = fields["from"], fields["to"], fields["value"]
+            sender = fields["from"]
+            receiver = fields["to"]
+            units = fields["value"]
             if NOBODY in (sender, receiver) and sender != receiver:
                 self._index.change_supply(now, units if sender == NOBODY else -units)
             self._change(index, receiver, units)
@@ -374,7 +383,8 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
     for event in reversed(events):
         if event.name != "HolderRecovered":
             continue
-        lost, replacement = event.fields["lost"], event.fields["replacement"]
+        lost = event.fields["lost"]
+        replacement = event.fields["replacement"]
         if lost == holder:
             raise NotFound(
                 f"{holder} was lost, and {replacement} has its income: ask for that wallet",

@@ -22,7 +22,8 @@ from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanI
 from rackstream.statement.income_statement import PaymentKind, Payout, Share, Year
 from rackstream.types import Address, ClusterId, Digest
 
-_INTEREST, _PRINCIPAL = "interestUsd6", "principalUsd6"
+_INTEREST = "interestUsd6"
+_PRINCIPAL = "principalUsd6"
 _PARTS: Final = {PaymentKind.LOAN_INTEREST: _INTEREST, PaymentKind.LOAN_PRINCIPAL: _PRINCIPAL}
 
 
@@ -40,7 +41,9 @@ class ShareLoanPayments(EventReader):
         super().__init__(platform.client)
         self._loans = platform.get(ShareLoans)
         self._registry = platform.registry
-        self._start, self._to, self._year = platform.block_of(ShareLoans.ABI), to, year
+        self._start = platform.block_of(ShareLoans.ABI)
+        self._to = to
+        self._year = year
         self._shares: dict[ClusterId, Share] = {}
 
     async def wallet_of(self, loan: ShareLoanId) -> Address:
@@ -48,8 +51,10 @@ class ShareLoanPayments(EventReader):
 
     async def read_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
         """Return two lists for a loan: the sales of its collateral, and the interest paid on it."""
-        sales, interest = list[Payout](), list[Payout]()
-        share, wallet = await self._share(loan.cluster_id), await self.wallet_of(loan)
+        sales = list[Payout]()
+        interest = list[Payout]()
+        share = await self._share(loan.cluster_id)
+        wallet = await self.wallet_of(loan)
         for event in await self._events_of(loan):
             fields = event.fields
             if event.name == "Sold":
@@ -64,7 +69,8 @@ class ShareLoanPayments(EventReader):
     async def read_lender(self, lender: Address) -> list[Payout] | None:
         """Return the interest and principal that a lender received; None if the lender never
         lent."""
-        me, span = address_word(lender), (self._start, self._to)
+        me = address_word(lender)
+        span = (self._start, self._to)
         own = await self._events(
             self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me
         )
@@ -72,7 +78,8 @@ class ShareLoanPayments(EventReader):
             await self._events_of(loan)
         late = await self._events(self._loans, ("PaymentDeferred", "OwedPaid"), *span, me)
         deferrals = {event.position for event in late if event.name == "PaymentDeferred"}
-        payouts, waiting = list[Payout](), list[DecodedEvent]()
+        payouts = list[Payout]()
+        waiting = list[DecodedEvent]()
         for event in sorted(own + late, key=lambda event: event.position):
             block, index = event.position
             if event.name == "OwedPaid":
@@ -92,9 +99,13 @@ class ShareLoanPayments(EventReader):
     async def _events_of(self, loan: ShareLoanId) -> list[DecodedEvent]:
         """Return a loan's events. Raises MissingEvents if they do not add up to its principal."""
         events = await self._events(
-            self._loans, ("Borrowed", "Repaid", "Sold"), self._start, self._to,
-            word(loan.cluster_id), address_word(loan.borrower),
-        )  # fmt: skip
+            self._loans,
+            ("Borrowed", "Repaid", "Sold"),
+            self._start,
+            self._to,
+            word(loan.cluster_id),
+            address_word(loan.borrower),
+        )
         computed = sum(event.fields["amountUsd6"] for event in events if event.name == "Borrowed")
         computed -= sum(event.fields[_PRINCIPAL] for event in events if event.name == "Repaid")
         reported = (await self._loans.loan_of(loan, block=self._to)).principal_usd6
@@ -120,7 +131,14 @@ class ShareLoanPayments(EventReader):
         if not amount_usd6 or not self._year.contains(at):
             return []
         return [
-            Payout(self._year.time(at), share, kind, amount_usd6, to, Digest(event.log.tx_hash))
+            Payout(
+                at=self._year.time(at),
+                share=share,
+                kind=kind,
+                amount_usd6=amount_usd6,
+                paid_to=to,
+                tx_hash=Digest(event.log.tx_hash),
+            )
         ]
 
     async def _share(self, cluster_id: ClusterId) -> Share:

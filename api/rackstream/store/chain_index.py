@@ -382,33 +382,54 @@ async def _copy(
 
 def _event_row(event: StoredEvent) -> Sequence[Any]:
     return (
-        event.block_number, event.log_index, address_bytes(event.contract), event.cluster_id,
-        event.tx_hash, event.topics, event.data,
-    )  # fmt: skip
+        event.block_number,
+        event.log_index,
+        address_bytes(event.contract),
+        event.cluster_id,
+        event.tx_hash,
+        event.topics,
+        event.data,
+    )
 
 
 def _stream_row(entry: tuple[ClusterId, int, IncomeIndex]) -> Sequence[Any]:
     cluster_id, block, stream = entry
     return (
-        cluster_id, block, stream.supply, stream.index, stream.index_remainder, stream.rate,
-        stream.funding_remainder, stream.checkpoint, stream.behind,
+        cluster_id,
+        block,
+        stream.supply,
+        stream.index,
+        stream.index_remainder,
+        stream.rate,
+        stream.funding_remainder,
+        stream.checkpoint,
+        stream.behind,
         json.dumps(stream.rates_by_end),
-    )  # fmt: skip
+    )
 
 
 def _split_row(entry: tuple[ClusterId, int, SplitTotals]) -> Sequence[Any]:
     cluster_id, block, totals = entry
     return (
-        cluster_id, block, totals.operator_usd6, totals.lenders_usd6, totals.reserve_usd6,
+        cluster_id,
+        block,
+        totals.operator_usd6,
+        totals.lenders_usd6,
+        totals.reserve_usd6,
         totals.holders_usd6,
-    )  # fmt: skip
+    )
 
 
 def _payment_row(payment: StoredPayment) -> Sequence[Any]:
     return (
-        payment.block_number, payment.log_index, payment.cluster_id, payment.kind,
-        address_bytes(payment.account), address_bytes(payment.paid_to), payment.amount_usd6,
-    )  # fmt: skip
+        payment.block_number,
+        payment.log_index,
+        payment.cluster_id,
+        payment.kind,
+        address_bytes(payment.account),
+        address_bytes(payment.paid_to),
+        payment.amount_usd6,
+    )
 
 
 def _account_rows(batch: IndexBatch) -> Iterable[Sequence[Any]]:
@@ -416,12 +437,20 @@ def _account_rows(batch: IndexBatch) -> Iterable[Sequence[Any]]:
         ends: list[int | None] = [block for block, _ in states[1:]]
         for (block, account), until in zip(states, [*ends, None], strict=True):
             yield (
-                cluster_id, address_bytes(key.owner), _payee(key), block, until, account.balance,
-                account.income.units, account.income.earned, account.income.index,
-                account.claimed_usd6, account.inherited,
+                cluster_id,
+                address_bytes(key.owner),
+                _payee(key),
+                block,
+                until,
+                account.balance,
+                account.income.units,
+                account.income.earned,
+                account.income.index,
+                account.claimed_usd6,
+                account.inherited,
                 account.successor and address_bytes(account.successor),
                 json.dumps(account.pledged) if account.pledged else None,
-            )  # fmt: skip
+            )
 
 
 def _payee(key: Earner) -> bytes:
@@ -434,21 +463,26 @@ def key_of(row: Row[*tuple[Any, ...]]) -> Earner:
 
 def account_of(row: Any) -> IncomeAccount:
     return IncomeAccount(
-        row.balance,
-        EarnedIncome(row.units, int(row.earned), int(row.settled_index)),
-        row.claimed_usd6,
-        int(row.inherited),
-        None if row.successor is None else to_address(row.successor),
-        row.pledged or {},
+        balance=row.balance,
+        income=EarnedIncome(row.units, int(row.earned), int(row.settled_index)),
+        claimed_usd6=row.claimed_usd6,
+        inherited=int(row.inherited),
+        successor=None if row.successor is None else to_address(row.successor),
+        pledged=row.pledged or {},
     )
 
 
 def stream_of(row: Any) -> IncomeIndex:
     return IncomeIndex(
-        row.supply, int(row.income_index), int(row.index_remainder), int(row.rate),
-        row.funding_remainder, row.checkpoint, row.behind,
-        {int(end): rate for end, rate in row.rates_by_end.items()},
-    )  # fmt: skip
+        supply=row.supply,
+        index=int(row.income_index),
+        index_remainder=int(row.index_remainder),
+        rate=int(row.rate),
+        funding_remainder=row.funding_remainder,
+        checkpoint=row.checkpoint,
+        behind=row.behind,
+        rates_by_end={int(end): rate for end, rate in row.rates_by_end.items()},
+    )
 
 
 def split_of(row: Any) -> SplitTotals:

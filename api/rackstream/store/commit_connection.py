@@ -71,7 +71,8 @@ class CommitConnection:
         return self._connection
 
     async def _drop(self) -> None:
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is not None:
             await connection.close()
 

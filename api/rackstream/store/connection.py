@@ -119,7 +119,8 @@ class WatchedConnection(psycopg.AsyncConnection):
             "fallback_application_name": f"rackstream pid {os.getpid()} on {socket.gethostname()}",
         }
         connection = await cls.connect(**{**defaults, **options}, autocommit=True)
-        connection._options, connection.timeouts = options, timeouts
+        connection._options = options
+        connection.timeouts = timeouts
         return connection
 
     async def scalar(self, query: str, *values: object) -> Any:

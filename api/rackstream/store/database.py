@@ -216,7 +216,8 @@ class Database:
         # The query is left running, because cancelling it would wait for the server too.
         if self._ping is None or self._ping.done():
             self._ping = asyncio.create_task(self._ping_failure())
-        ping, seconds = self._ping, self._timeouts.answer_seconds
+        ping = self._ping
+        seconds = self._timeouts.answer_seconds
         await asyncio.wait([ping], timeout=seconds)
         failure = ping.result() if ping.done() else StoreUnavailable(f"no answer for {seconds:g} s")
         if failure is not None:

@@ -237,8 +237,10 @@ class DatabaseLock:
                 await connection.execute("select 1")
 
     async def _close(self) -> None:
-        connection, self._connection = self._connection, None
-        heartbeat, self._heartbeat = self._heartbeat, None
+        connection = self._connection
+        self._connection = None
+        heartbeat = self._heartbeat
+        self._heartbeat = None
         try:
             if heartbeat is not None:
                 heartbeat.cancel()

@@ -188,11 +188,15 @@ class IndexSnapshot:
         rows = await self._rows(_ACCOUNTS_AT, clusters=clusters, accounts=accounts, seconds=ends)
         return [
             IndexedAccount(
-                row.place - 1, row.cluster_id, to_address(row.owner), not row.payee,
-                account_of(row), stream_of(row),
+                place=row.place - 1,
+                cluster_id=row.cluster_id,
+                owner=to_address(row.owner),
+                is_own=not row.payee,
+                account=account_of(row),
+                stream=stream_of(row),
             )
             for row in rows
-        ]  # fmt: skip
+        ]
 
     async def holders(
         self, cluster_id: ClusterId, block: int, after: tuple[int, Address] | None, limit: int
@@ -200,17 +204,22 @@ class IndexSnapshot:
         """A page of holders and their shares at a block, largest first, starting after `after`."""
         balance, owner = (2**62, b"") if after is None else (after[0], address_bytes(after[1]))
         rows = await self._rows(
-            _HOLDERS, cluster_id=cluster_id, block_number=block, balance=balance, owner=owner,
+            _HOLDERS,
+            cluster_id=cluster_id,
+            block_number=block,
+            balance=balance,
+            owner=owner,
             limit=limit,
-        )  # fmt: skip
+        )
         return [(to_address(row.owner), row.balance) for row in rows]
 
     async def supply_at(self, cluster_id: ClusterId, block: int) -> int:
         rows = await self._rows(
             "select supply from income_streams where cluster_id = %(cluster_id)s"
             " and block_number <= %(block_number)s order by block_number desc limit 1",
-            cluster_id=cluster_id, block_number=block,
-        )  # fmt: skip
+            cluster_id=cluster_id,
+            block_number=block,
+        )
         return int(rows[0][0]) if rows else 0
 
     async def holder_count(self, cluster_id: ClusterId) -> int:
@@ -229,8 +238,9 @@ class IndexSnapshot:
             " (select * from income_splits where cluster_id = %(cluster_id)s"
             " and block_number <= at.number order by block_number desc limit 1) split on true"
             " order by at.place",
-            cluster_id=cluster_id, blocks=list(blocks),
-        )  # fmt: skip
+            cluster_id=cluster_id,
+            blocks=list(blocks),
+        )
         return [SplitTotals() if row.cluster_id is None else split_of(row) for row in rows]
 
     async def final_hours(
@@ -242,8 +252,10 @@ class IndexSnapshot:
             f"select topics, data from chain_events where {IS_FINAL_HOUR}"  # noqa: S608
             " and cluster_id = %(cluster_id)s and block_number <= %(block_number)s"
             " order by block_number desc, log_index desc limit %(limit)s",
-            cluster_id=cluster_id, block_number=block, limit=limit,
-        )  # fmt: skip
+            cluster_id=cluster_id,
+            block_number=block,
+            limit=limit,
+        )
         return [(row.topics, row.data) for row in rows]
 
     async def latest_events(
@@ -262,8 +274,11 @@ class IndexSnapshot:
             " where cluster_id = %(cluster_id)s and block_number <= %(block_number)s"
             " order by block_number desc offset %(among)s limit 1), 0) and %(block_number)s"
             " order by block_number desc, log_index desc",
-            cluster_id=cluster_id, topics=list(topics), block_number=block, among=among,
-        )  # fmt: skip
+            cluster_id=cluster_id,
+            topics=list(topics),
+            block_number=block,
+            among=among,
+        )
         return [(row.mined_at, row.tx_hash, row.topics, row.data) for row in rows]
 
     async def payments(
@@ -275,9 +290,15 @@ class IndexSnapshot:
         me = address_bytes(account)
         lost = [pair for pair in zip(*await self._family(account), strict=True) if pair[1] != me]
         rows = await self._rows(
-            _PAYMENTS, account=me, block=block, log_index=log_index, limit=limit, sales=sales,
-            clusters=[cluster for cluster, _ in lost], accounts=[wallet for _, wallet in lost],
-        )  # fmt: skip
+            _PAYMENTS,
+            account=me,
+            block=block,
+            log_index=log_index,
+            limit=limit,
+            sales=sales,
+            clusters=[cluster for cluster, _ in lost],
+            accounts=[wallet for _, wallet in lost],
+        )
         return [(_payment(row), row.mined_at, Digest(row.tx_hash)) for row in rows]
 
 
@@ -306,7 +327,8 @@ async def _rows(connection: WatchedConnection, query: str, **values: object) -> 
 
 
 def _payment(row: Any) -> StoredPayment:
-    account, paid_to = to_address(row.account), to_address(row.paid_to)
+    account = to_address(row.account)
+    paid_to = to_address(row.paid_to)
     return record_of(StoredPayment, row, account=account, paid_to=paid_to)
 
 

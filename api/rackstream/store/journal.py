@@ -235,6 +235,7 @@ def _channel(row: Row[*tuple[Any, ...]]) -> StoredChannel:
 
 
 def stored_receipt(row: Row[*tuple[Any, ...]]) -> StoredReceipt:
-    payer, key = to_address(row.payer), to_address(row.key)
+    payer = to_address(row.payer)
+    key = to_address(row.key)
     work = Work(ClusterId(row.cluster_id), Digest(row.model_id))
     return record_of(StoredReceipt, row, payer=payer, key=key, work=work)

@@ -184,7 +184,8 @@ class CollectionStore:
         Use this if the database has no record of a batch that was mined, as after restoring a
         backup. The receipts of these charges are left out of all later batches.
         """
-        amounts, left = {}, usd6
+        amounts = {}
+        left = usd6
         for due in dues:
             amounts[due.payer, due.key, due.work] = amount = min(due.due_usd6, left)
             left -= amount
@@ -281,6 +282,7 @@ def _dues(limit: int) -> Select[Any]:
 
 
 def _due(row: Row[*tuple[Any, ...]]) -> Due:
-    payer, key = to_address(row.payer), to_address(row.key)
+    payer = to_address(row.payer)
+    key = to_address(row.key)
     work = Work(ClusterId(row.cluster_id), Digest(row.model_id))
     return record_of(Due, row, payer=payer, key=key, work=work, due_usd6=int(row.due_usd6))

@@ -406,12 +406,12 @@ def _group(payment: AcceptedPayment) -> tuple[SettlementKind | None, ClusterId |
 
 def _payment(row: Row[*tuple[Any, ...]]) -> AcceptedPayment:
     authorization = Authorization(
-        to_address(row.payer),
-        to_address(row.pay_to),
-        row.value_usd6,
-        row.valid_after,
-        row.valid_before,
-        Digest(row.nonce),
+        payer=to_address(row.payer),
+        to=to_address(row.pay_to),
+        value=row.value_usd6,
+        valid_after=row.valid_after,
+        valid_before=row.valid_before,
+        nonce=Digest(row.nonce),
     )
     return record_of(
         AcceptedPayment,

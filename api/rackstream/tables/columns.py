@@ -165,5 +165,6 @@ def name_and_unit(text: str) -> tuple[str, str]:
     name = text.strip()[:_MAX_NAME].translate(_BRACKETS)
     unit = ""
     if found := _UNIT.search(name):
-        name, unit = name[: found.start()], "".join(filter(None, found.groups()))
+        name = name[: found.start()]
+        unit = "".join(filter(None, found.groups()))
     return _FILLING.sub("", name).casefold(), unit.strip()

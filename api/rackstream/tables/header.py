@@ -102,7 +102,8 @@ class Header:
         return shown(self.separator.join(self.names), 3 * _SHOWN_CHARS)
 
     def _fault(self, column: Column, layout: Layout) -> str:
-        name, places = column.given or column.key, self.places[column]
+        name = column.given or column.key
+        places = self.places[column]
         if places:
             listed = ", ".join(shown(place.name) for place in places[:_SHOWN_NAMES])
             settings = (f"{column.key}=NAME", f"{column.key}=#{places[0].index + 1}")

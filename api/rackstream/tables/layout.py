@@ -64,7 +64,16 @@ class Layout:
             settings.pop(key, None) for key in ("sheet", "dates", "decimal", "stamps")
         )
         mark = _MARKS[decimal] if decimal else None
-        return cls(option, text, settings, tuple(only), sheet, dates, mark, stamps)
+        return cls(
+            option=option,
+            text=text,
+            columns=settings,
+            only=tuple(only),
+            sheet=sheet,
+            dates=dates,
+            decimal_mark=mark,
+            stamps=stamps,
+        )
 
     def remedy(self, *settings: str) -> str:
         """Return advice to add one of these settings, for the end of an error message."""

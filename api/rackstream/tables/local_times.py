@@ -36,7 +36,8 @@ def on_clock(seconds: int, zone: tzinfo, *, is_repeat: bool = False) -> datetime
 
 
 def occurs_twice(seconds: int, zone: tzinfo) -> bool:
-    first, second = on_clock(seconds, zone), on_clock(seconds, zone, is_repeat=True)
+    first = on_clock(seconds, zone)
+    second = on_clock(seconds, zone, is_repeat=True)
     return first.timestamp() < second.timestamp()
 
 

@@ -11,10 +11,30 @@ from rackstream.domain.amounts import both_readings, parse_millionths
 from rackstream.errors import Malformed, TableRefused
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
-_NO_READING: Final = frozenset({
-    "", "–", "—", "?", "na", "n/a", "nan", "null", "none", "nil", "inf", "infinity",
-    "n/e", "n.a.", "<na>", "undefined", "not supported", "unknown error", "gpu is lost", "err!",
-})  # fmt: skip
+_NO_READING: Final = frozenset(
+    {
+        "",
+        "–",
+        "—",
+        "?",
+        "na",
+        "n/a",
+        "nan",
+        "null",
+        "none",
+        "nil",
+        "inf",
+        "infinity",
+        "n/e",
+        "n.a.",
+        "<na>",
+        "undefined",
+        "not supported",
+        "unknown error",
+        "gpu is lost",
+        "err!",
+    }
+)
 _MESSAGE: Final = re.compile(r"\[[A-Za-z /]+\]")
 """Matches messages that nvidia-smi writes in place of a value, like `[GPU requires reset]`."""
 

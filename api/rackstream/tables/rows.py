@@ -18,10 +18,22 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 MAX_EMPTY_ROWS: Final = 1_100_000
 """The most empty rows allowed. This exceeds a full sheet, as spreadsheets may save unused rows."""
 
-_TOTALS: Final = frozenset({
-    "total", "totals", "grand total", "subtotal", "sum",
-    "summe", "gesamt", "gesamtsumme", "somme", "totale", "suma", "totaal",
-})  # fmt: skip
+_TOTALS: Final = frozenset(
+    {
+        "total",
+        "totals",
+        "grand total",
+        "subtotal",
+        "sum",
+        "summe",
+        "gesamt",
+        "gesamtsumme",
+        "somme",
+        "totale",
+        "suma",
+        "totaal",
+    }
+)
 _SUMMARIES: Final = _TOTALS | {"average", "avg", "mean", "min", "max", "minimum", "maximum"}
 
 _SHOWN_VALUES: Final = 5
@@ -74,7 +86,8 @@ class Rows:
             if len(places) == 1
         }
         self._indexes = [places[0].index if len(places) == 1 else _ABSENT for places in found]
-        filtered, self._indexes = self._indexes[len(columns) :], self._indexes[: len(columns)]
+        filtered = self._indexes[len(columns) :]
+        self._indexes = self._indexes[: len(columns)]
         self._only = [(i, value) for i, (_, value) in zip(filtered, layout.only, strict=True)]
         self.fields: Sequence[str] = ()
         """All cells of the current row."""
@@ -137,7 +150,8 @@ class Rows:
     def __iter__(self) -> Iterator[tuple[int, Sequence[str]]]:
         names = [*self._header.names, ""]
         chosen = itemgetter(*self._indexes)
-        header, width = chosen(names), len(self._header.names)
+        header = chosen(names)
+        width = len(self._header.names)
         empty = 0
         others: dict[str, None] = {}
         for row, fields in self._records:

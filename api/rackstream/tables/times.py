@@ -46,9 +46,17 @@ TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
 """Maps a column's unit to its length in microseconds. With None, the unit is inferred."""
 
 TIME_NAMES: Final = (
-    "timestamp", "time", "datetime", "ts", "created at", "created",
-    "start time", "arrival time", "arrived at", "date",
-)  # fmt: skip
+    "timestamp",
+    "time",
+    "datetime",
+    "ts",
+    "created at",
+    "created",
+    "start time",
+    "arrival time",
+    "arrived at",
+    "date",
+)
 """The names that logs and monitoring tools use for their timestamp column."""
 
 DATE: Final = Column("date", ("date", "day", "datum"), is_required=False)
@@ -66,9 +74,19 @@ _SHOWN_DECIMALS: Final = 6
 _YEAR_DIGITS: Final = 4
 _DAY_FIRST: Final = DATE_ORDERS[0]
 _MONTHS: Final = (
-    "january", "february", "march", "april", "may", "june",
-    "july", "august", "september", "october", "november", "december",
-)  # fmt: skip
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+)
 _MAX_DAY: Final = 31
 
 MAX_HELD_ROWS: Final = 200_000

@@ -71,10 +71,18 @@ def _refusing_damage() -> Iterator[None]:
     try:
         yield
     except (
-        InvalidFileException, BadZipFile, ParseError, EOFError,
-        ArithmeticError, AttributeError, LookupError, NotImplementedError, StopIteration, TypeError,
+        InvalidFileException,
+        BadZipFile,
+        ParseError,
+        EOFError,
+        ArithmeticError,
+        AttributeError,
+        LookupError,
+        NotImplementedError,
+        StopIteration,
+        TypeError,
         ValueError,
-    ) as error:  # fmt: skip
+    ) as error:
         raise TableRefused(
             f"the workbook is damaged ({error}): open it and save it as .xlsx again"
         ) from error

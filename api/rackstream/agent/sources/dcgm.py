@@ -104,7 +104,9 @@ class _Seen:
             for names in _VITALS
         )
         vitals = Vitals(errors, remappings, action, clock_events)
-        return Reading(uuid, busy_bps, energy, power, xid, vitals)
+        return Reading(
+            uuid=uuid, busy_bps=busy_bps, energy_mj=energy, power_mw=power, xid=xid, vitals=vitals
+        )
 
 
 def parse_dcgm(text: str) -> Readings:

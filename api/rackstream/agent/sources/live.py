@@ -89,12 +89,12 @@ class _GpuState:
         """Average the readings since the last sample into a new sample, and clear them."""
         busy = min(self.busy_sum // self.readings, BPS)
         sample = Sample(
-            gpu_id_of(uuid),
-            now_ms,
-            busy,
-            busy if is_billable else 0,
-            self._energy.sample_mj() & UINT64_MAX,
-            self.xid,
+            gpu=gpu_id_of(uuid),
+            at_ms=now_ms,
+            busy_bps=busy,
+            billable_bps=busy if is_billable else 0,
+            energy_mj=self._energy.sample_mj() & UINT64_MAX,
+            xid=self.xid,
         )
         self.forget_readings()
         return checked_sample(sample)

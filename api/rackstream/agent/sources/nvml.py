@@ -75,7 +75,9 @@ class _Gpu:
         """Read the GPU, or return None if this container may not use it. Raises NVMLError."""
         if self._handle is None and not self._open():
             return None
-        nvml, handle, state = self._nvml, self._handle, self._histories[self._uuid]
+        nvml = self._nvml
+        handle = self._handle
+        state = self._histories[self._uuid]
         self._take_events()
         self._needs_reset = False
         try:
@@ -91,7 +93,14 @@ class _Gpu:
         state.needs_power |= not energy_mj
         power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage) if state.needs_power else None
         busy_bps = busy_percent * (BPS // 100)
-        return Reading(self._uuid, busy_bps, energy_mj, power_mw, state.xid, self._vitals())
+        return Reading(
+            uuid=self._uuid,
+            busy_bps=busy_bps,
+            energy_mj=energy_mj,
+            power_mw=power_mw,
+            xid=state.xid,
+            vitals=self._vitals(),
+        )
 
     def _vitals(self) -> Vitals:
         nvml = self._nvml
@@ -286,7 +295,8 @@ class NvmlMeter:
         self._is_open = True
 
     def _shut(self) -> None:
-        gpus, self._gpus = self._gpus, []
+        gpus = self._gpus
+        self._gpus = []
         self._is_open = False
         # Errors mean that the driver is gone, so there is nothing to free.
         for gpu in gpus:

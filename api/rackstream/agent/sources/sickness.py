@@ -135,7 +135,8 @@ class SicknessWatch:
     def xid(self, shown_xid: int, vitals: Vitals, energy_mj: int | None, now_ms: int) -> int:
         """Record a reading, and return the code of the most serious fault; 0 if there is none."""
         if self._file and self._stored and not self._file.exists():
-            self._memory, self._stored = _Memory(shown_xid=self._memory.shown_xid), None
+            self._memory = _Memory(shown_xid=self._memory.shown_xid)
+            self._stored = None
         memory = self._with_error(shown_xid, vitals, energy_mj)
         active = {number for number, link in enumerate(vitals.nvlinks) if link}
         self._memory = memory = replace(
@@ -164,7 +165,8 @@ class SicknessWatch:
         clear the history instead."""
         memory = replace(self._memory, shown_xid=xid)
         if energy_mj is not None:
-            before_mj, self._energy_mj = self._energy_mj, energy_mj
+            before_mj = self._energy_mj
+            self._energy_mj = energy_mj
             if has_restarted(before_mj, energy_mj):
                 return replace(memory, held_xid=0, is_contained=False)
         if xid == self._memory.shown_xid:

@@ -134,7 +134,9 @@ class Charges:
     def compare_vouchers(self, collected_usd6: Mapping[KeyChannel, int], at: int) -> Comparison:
         """Compare each key's total payments with its receipts. `at` is the Unix second of the
         collection. Each excess is reported only once."""
-        compared, unknown, excess = 0, 0, []
+        compared = 0
+        unknown = 0
+        excess = []
         for channel, collected in collected_usd6.items():
             beyond = collected - self._charged[channel] - self._reported[channel]
             if beyond <= 0:
@@ -180,7 +182,8 @@ class Charges:
         ]
         unused = {unused_hash_of(paid.payer, nonce) for paid, nonce in payments}
         is_complete = leaves is not None and unexplained <= unused
-        charged, incomplete = Counter[Address](), set[Address]()
+        charged = Counter[Address]()
+        incomplete = set[Address]()
         for payment, nonce in payments:
             receipt = self._exact.get((gateway, receipt_id_of(payment.payer, nonce)))
             if receipt is not None:

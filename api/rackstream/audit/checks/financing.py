@@ -145,8 +145,11 @@ class FinancingCheck:
         """Recompute how the winning bid is divided, and compare with what each party got."""
         waterfall = self._platform.waterfall
         capital = self._platform.get(CapitalProceeds)
-        auction, log = closed.address, closed.event.log
-        assigned, received, shortfall = Counter[Address](), Counter[str](), 0
+        auction = closed.address
+        log = closed.event.log
+        assigned = Counter[Address]()
+        received = Counter[str]()
+        shortfall = 0
         async for event in EventStream(
             self._platform.client,
             {
@@ -173,7 +176,8 @@ class FinancingCheck:
             part = min(left, financing.owed_at_close[address] - assigned[address])
             lines.append(Line(f"loan {rank}", part, loan.repaid[auction]))
             left -= part
-        lenders, operator = bid - left, min(left, shortfall)
+        lenders = bid - left
+        operator = min(left, shortfall)
         holders = left - operator
         if not received["ProceedsReceived"] and not await self._supply(seller):
             # Without holders, their part goes back to the buyer.

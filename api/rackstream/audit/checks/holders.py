@@ -96,28 +96,35 @@ class HolderCheck:
             Place(block),
             [
                 Line(
-                    "shares", share.replay.stream.supply,
-                    await share.contract.total_supply(block=block), Unit.SHARES,
+                    "shares",
+                    share.replay.stream.supply,
+                    await share.contract.total_supply(block=block),
+                    Unit.SHARES,
                 ),
                 Line("income", share.funded_usd6, stream.funded_usd6),
             ],
-        )  # fmt: skip
+        )
 
     async def _earner(self, share: _Share, earner: Earner) -> Finding:
         """Compare an account's replayed shares and income with the contract's figures."""
-        block, contract = self._to.number, share.contract
+        block = self._to.number
+        contract = share.contract
         account = share.replay.accounts[earner]
         if earner.payee is None:
             state = await contract.account_state(earner.owner, block=block)
             subject = f"cluster {share.cluster_id}, holder {earner.owner}"
-            shares, claimed, unclaimed = state.balance, state.claimed_usd6, state.earned
+            shares = state.balance
+            claimed = state.claimed_usd6
+            unclaimed = state.earned
             held = Line("shares", account.balance, shares, Unit.SHARES)
         else:
             interest = await contract.interest_state(earner.owner, earner.payee, block=block)
             subject = (
                 f"cluster {share.cluster_id}, income that {earner.owner} assigned to {earner.payee}"
             )
-            shares, claimed, unclaimed = interest.units, interest.claimed_usd6, interest.earned
+            shares = interest.units
+            claimed = interest.claimed_usd6
+            unclaimed = interest.earned
             held = Line("assigned shares", account.income.units, shares, Unit.SHARES)
         computed = account.earned(share.replay.stream.at(self._to.time))
         lines = [

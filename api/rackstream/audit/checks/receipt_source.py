@@ -138,7 +138,8 @@ class ReceiptSource:
         receipts."""
         if not folder.is_dir():
             raise Malformed("receipts", str(folder), "a folder")
-        newest, complete = dict[KeyChannel, int](), set[KeyChannel]()
+        newest = dict[KeyChannel, int]()
+        complete = set[KeyChannel]()
         for path in sorted(folder.rglob("*.json")):
             entries, is_last_page = _entries(path)
             for number, entry in enumerate(entries):
@@ -169,14 +170,14 @@ class ReceiptSource:
             return None
         receipt = proven.receipt
         self.receipts[receipt.message(self._domain).struct_hash] = KnownReceipt(
-            receipt.id,
-            receipt.gateway,
-            receipt.payer,
-            receipt.key,
-            receipt.charge_usd6,
-            proven.root,
-            receipt.cluster_id,
-            receipt.served_at,
+            id=receipt.id,
+            gateway=receipt.gateway,
+            payer=receipt.payer,
+            key=receipt.key,
+            charge_usd6=receipt.charge_usd6,
+            root=proven.root,
+            cluster_id=receipt.cluster_id,
+            served_at=receipt.served_at,
         )
         return receipt
 

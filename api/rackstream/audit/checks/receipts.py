@@ -273,13 +273,13 @@ def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collectio
         settled = ahead.pop(fields["batchId"]).event.fields
     is_x402 = event.name != "VouchersCollected"
     return _Collection(
-        fields["gateway"],
-        Digest(fields["receiptsRoot"]),
-        event.time,
-        event.place,
-        is_x402,
-        settled["entries"],
-        settled["settledUsd6"] if is_x402 else settled["collectedUsd6"],
+        gateway=fields["gateway"],
+        root=Digest(fields["receiptsRoot"]),
+        at=event.time,
+        place=event.place,
+        is_x402=is_x402,
+        entries=settled["entries"],
+        paid_usd6=settled["settledUsd6"] if is_x402 else settled["collectedUsd6"],
     )
 
 

@@ -140,7 +140,8 @@ class ReportCheck:
         Raises Unavailable or ChainError.
         """
         reporters: dict[int, Sequence[Address]] = {}
-        queue, accepted = _Queue(), dict[ClusterId, int]()
+        queue = _Queue()
+        accepted = dict[ClusterId, int]()
         group: list[_Posted] = []
         events = EventStream(self._client, {self._oracle: _EVENTS}, self._start, self._to.number)
         async for event in events:
@@ -151,12 +152,12 @@ class ReportCheck:
                 case "ReportPosted":
                     group.append(
                         _Posted(
-                            Digest(fields["root"]),
-                            Epoch(fields["epoch"]),
-                            event.time,
-                            event.place,
-                            reporters.get(fields["reporterSetId"], ()),
-                            accepted,
+                            root=Digest(fields["root"]),
+                            epoch=Epoch(fields["epoch"]),
+                            at=event.time,
+                            place=event.place,
+                            reporters=reporters.get(fields["reporterSetId"], ()),
+                            accepted=accepted,
                         )
                     )
                     accepted = {}
@@ -280,7 +281,16 @@ class ReportCheck:
             shards, total = computed.sampled
             reason = "the figures were compared with a sample of shards only"
             remedy = "leave out --shards"
-            findings.append(Finding(Section.REPORTS, subject, posted.place, (), reason, remedy))
+            findings.append(
+                Finding(
+                    section=Section.REPORTS,
+                    subject=subject,
+                    place=posted.place,
+                    lines=(),
+                    reason=reason,
+                    remedy=remedy,
+                )
+            )
             subject += f", {len(shards)} of {total} shards"
             numbers = ", ".join(map(str, shards))
             lines.append(Line("checked shards", numbers, numbers, Unit.TEXT))
@@ -292,12 +302,12 @@ class ReportCheck:
     ) -> RecomputedHour:
         spec, _ = await self._registry.spec_at(cluster_id, epoch, block=self._to.number)
         work = ClusterHour(
-            cluster_id,
-            epoch,
-            self._schedule.version_at(epoch),
-            spec.gpu_set_root,
-            spec.gpu_max_power_watts,
-            self._agents,
+            cluster_id=cluster_id,
+            epoch=epoch,
+            rules_version=self._schedule.version_at(epoch),
+            gpu_set_root=spec.gpu_set_root,
+            max_watts=spec.gpu_max_power_watts,
+            domain=self._agents,
         )
         if self._schedule.rules_at(epoch).is_sharded:
             return await self._shards.recompute(work, hour.shard_roots)

@@ -81,12 +81,12 @@ class ShardCheck:
 
         async def check(shard: int) -> _Checked:
             work = ShardHour(
-                hour.cluster_id,
-                hour.epoch,
-                shard,
-                hour.rules_version,
-                gpus.shard(shard),
-                hour.domain,
+                cluster_id=hour.cluster_id,
+                epoch=hour.epoch,
+                shard=shard,
+                rules_version=hour.rules_version,
+                gpus=gpus.shard(shard),
+                domain=hour.domain,
             )
             async with self._slots:
                 if shard not in listed:
@@ -102,12 +102,14 @@ class ShardCheck:
         computed = {shard: it.computed for shard, it in zip(chosen, results, strict=True)}
         measured = total(it.measured for it in computed.values())
         return RecomputedHour(
-            floor_figures(hour.cluster_id, measured, hour.max_watts),
-            cluster_root({**listed, **{n: it.root for n, it in computed.items()}}.values()),
-            sum(it.samples for it in computed.values()),
-            [fault for it in computed.values() for fault in it.faults],
-            [chip for it in results for chip in it.chips],
-            None if chosen == shards else Sampled(chosen, len(shards)),
+            figures=floor_figures(hour.cluster_id, measured, hour.max_watts),
+            sample_root=cluster_root(
+                {**listed, **{n: it.root for n, it in computed.items()}}.values()
+            ),
+            samples=sum(it.samples for it in computed.values()),
+            faults=[fault for it in computed.values() for fault in it.faults],
+            chips=[chip for it in results for chip in it.chips],
+            sampled=None if chosen == shards else Sampled(chosen, len(shards)),
         )
 
     async def _archived(self, work: ShardHour, root: Digest) -> _Checked:
@@ -133,7 +135,8 @@ class ShardCheck:
 
         async def check(content: bytes) -> _Checked:
             if content not in results:
-                chips, lines = None, content
+                chips = None
+                lines = content
                 if is_attested:
                     proofs, _, lines = content.partition(b"\n\n")
                     chips = await self._proofs.admitted(

@@ -21,10 +21,20 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, utc
 from rackstream.types import Address, ClusterId
 
 _EVENTS: Final = (
-    "OfferPosted", "Borrowed", "Repaid", "Assigned", "Called", "CallWithdrawn", "PriceLowered",
-    "PriceAsked", "Sold", "PaymentDeferred", "OwedPaid",
-)  # fmt: skip
-_SALE, _REFINANCING = 2, 3
+    "OfferPosted",
+    "Borrowed",
+    "Repaid",
+    "Assigned",
+    "Called",
+    "CallWithdrawn",
+    "PriceLowered",
+    "PriceAsked",
+    "Sold",
+    "PaymentDeferred",
+    "OwedPaid",
+)
+_SALE = 2
+_REFINANCING = 3
 """The values for a sale and a refinancing in the enum IShareLoans.RepaymentSource."""
 
 _START_MULTIPLE: Final = 6
@@ -112,7 +122,8 @@ class ShareLoanCheck:
 
     def _step(self, loan_id: _LoanId, event: TimedEvent) -> list[Line]:
         """Apply an event to its loan, and return the audit's comparisons for that event."""
-        fields, now = event.event.fields, event.time
+        fields = event.event.fields
+        now = event.time
         loan = self._loans.setdefault(loan_id, _Loan())
         match event.name:
             case "Borrowed":
@@ -131,7 +142,8 @@ class ShareLoanCheck:
                     Line("first price", loan.limit * _START_MULTIPLE, loan.auction_price),
                 ]
             case "PriceLowered":
-                before, loan.auction_price = loan.auction_price, fields["priceUsd6PerShare"]
+                before = loan.auction_price
+                loan.auction_price = fields["priceUsd6PerShare"]
                 return [Line.at_least("price", before - before // 5, loan.auction_price)]
             case "Sold":
                 return _sold(loan, fields, now)
@@ -144,11 +156,13 @@ class ShareLoanCheck:
         return []
 
     def _borrowed(self, loan_id: _LoanId, fields: Mapping[str, Any], now: int) -> list[Line]:
-        before, amount = self._loans[loan_id], fields["amountUsd6"]
+        before = self._loans[loan_id]
+        amount = fields["amountUsd6"]
         loan = self._loans[loan_id] = _Loan(fields["lender"], principal=amount, counted_at=now)
         offer = self._offers.get(fields["offerId"])
         if offer is not None:
-            loan.rate_bps, loan.notice_days = offer.rateBps, offer.noticeDays
+            loan.rate_bps = offer.rateBps
+            loan.notice_days = offer.noticeDays
             loan.limit = offer.limitUsd6PerShare
         return [
             Line("lender", offer.maker if offer else "no such offer", loan.lender, Unit.TEXT),
@@ -157,7 +171,8 @@ class ShareLoanCheck:
         ]
 
     async def _totals(self, contract: Contract, loan_id: _LoanId) -> Finding:
-        loan, block = self._loans[loan_id], self._to.number
+        loan = self._loans[loan_id]
+        block = self._to.number
         stored = await contract.read("loanOf", *loan_id, block=block)
         interest = stored.interest + (
             stored.principalUsd6 * stored.rateBps * (self._to.time - stored.countedAt)
@@ -179,7 +194,8 @@ def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
     """Replay a repayment. It pays the interest, rounded down, and then the principal. Anything left
     over counts as interest."""
     amount = fields["interestUsd6"] + fields["principalUsd6"]
-    interest, debt = loan.interest_at(now), loan.debt_up(now)
+    interest = loan.interest_at(now)
+    debt = loan.debt_up(now)
     principal = min(max(0, amount - interest // INTEREST_SCALE), loan.principal)
     lines = [
         Line("lender", loan.lender, fields["lender"], Unit.TEXT),
@@ -198,7 +214,8 @@ def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
 
 def _sold(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
     """Check that sold collateral was for sale, and that the buyer paid the asking price."""
-    price, loan.sold_for = fields["priceUsd6PerShare"], fields["amountUsd6"]
+    price = fields["priceUsd6PerShare"]
+    loan.sold_for = fields["amountUsd6"]
     auction = loan.auction_price if now >= loan.auction_from else 0
     offered = [price for price in (auction, loan.ask if now < loan.ask_until else 0) if price]
     return [

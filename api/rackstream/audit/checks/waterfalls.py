@@ -139,7 +139,8 @@ class WaterfallCheck:
     async def _distributed(
         self, cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent
     ) -> AsyncIterator[Finding]:
-        fields, replay = event.event.fields, cluster.replay
+        fields = event.event.fields
+        replay = cluster.replay
         subject = f"cluster {cluster_id}, distribution of {utc(event.time)}"
         made = record_of(Distribution, fields, tranches_usd6=cluster.tranches)
         dues, missing = await self._dues(cluster, event)
@@ -154,7 +155,8 @@ class WaterfallCheck:
                 continue
             other = replay.expected(event.time, {**dues, tranche: before})
             if other.tranches_usd6.get(tranche, 0) == made.tranches_usd6.get(tranche, 0):
-                dues, expected = {**dues, tranche: before}, other
+                dues = {**dues, tranche: before}
+                expected = other
         yield Finding(
             Section.WATERFALL, subject, event.place, _lines(expected, made, fields["tranchesUsd6"])
         )
@@ -191,7 +193,8 @@ class WaterfallCheck:
 
     async def _totals(self, cluster_id: ClusterId, cluster: _Cluster) -> Finding:
         """Compare the sums of all events with the contracts' present totals."""
-        block, replay = self._to.number, cluster.replay
+        block = self._to.number
+        replay = cluster.replay
         state = await self._waterfall.state(cluster_id, block=block)
         stream = await ClusterShare(self._client, cluster.share).stream_state(block=block)
         final_cost, _ = replay.operator_due(self._to.time)
@@ -218,7 +221,8 @@ class WaterfallCheck:
 
 def _apply(cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent) -> Iterator[Finding]:
     """Replay an event other than a distribution. Yields a finding for a new specification."""
-    fields, replay = event.event.fields, cluster.replay
+    fields = event.event.fields
+    replay = cluster.replay
     match event.name:
         case "ClusterStatusChanged":
             if fields["status"] == ClusterStatus.RETIRED:

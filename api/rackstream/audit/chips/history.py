@@ -37,7 +37,8 @@ class ChipHistory:
         self._newest_set_id: int | None = None
         self._specs: dict[tuple[ClusterId, int], tuple[ClusterSpec, int]] = {}
         self._listings: dict[ClusterId, tuple[int, Mapping[GpuId, Listing]]] = {}
-        self._reading_sets, self._reading_listings = asyncio.Lock(), asyncio.Lock()
+        self._reading_sets = asyncio.Lock()
+        self._reading_listings = asyncio.Lock()
 
     async def reporter_sets(self, epoch: Epoch, newest_set_id: int) -> list[Sequence[Address]]:
         """Return the sets of reporters that were in force at some time in `epoch`."""
@@ -90,7 +91,8 @@ class ChipHistory:
             # Use a local reference, so that a concurrent `forget_listings` discards this result.
             known = self._listings
             known_version, listings = known.get(cluster_id, (None, {}))
-            changes, at = [], int(epoch)
+            changes = []
+            at = int(epoch)
             while True:
                 spec, since = await self.spec(cluster_id, at)
                 if since == known_version:

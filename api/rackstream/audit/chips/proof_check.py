@@ -93,7 +93,9 @@ class ProofCheck:
             self._set_id = await self._oracle.reporter_set_id()
         try:
             proof = parse_proof(line)
-            proof_id, cluster_id, epoch = proof.verify(self._domain), proof.cluster_id, proof.epoch
+            proof_id = proof.verify(self._domain)
+            cluster_id = proof.cluster_id
+            epoch = proof.epoch
             if not 0 < await self._first_epoch(cluster_id) <= epoch <= latest:
                 raise Incoherent("the hour is not measured")
             spec, _ = await self._history.spec(cluster_id, epoch)

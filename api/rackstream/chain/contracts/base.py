@@ -12,6 +12,7 @@ from rackstream.chain.contracts.view_names import (
     AddressView,
     BooleanView,
     BytesView,
+    DigestView,
     IntegerView,
     TextView,
 )
@@ -20,7 +21,7 @@ from rackstream.chain.plan import Step
 from rackstream.chain.views import (
     Log,
 )
-from rackstream.types import Address
+from rackstream.types import Address, Digest
 
 At = int | str
 
@@ -71,6 +72,9 @@ class Contract:
 
     @overload
     async def read(self, function: TextView, *arguments: object, block: At = ...) -> str: ...
+
+    @overload
+    async def read(self, function: DigestView, *arguments: object, block: At = ...) -> Digest: ...
 
     @overload
     async def read(self, function: str, *arguments: object, block: At = ...) -> Any: ...

@@ -68,7 +68,14 @@ class Stablecoin(Contract):
         one to a function that cannot exist. The responses differ only if the token has the
         function.
         """
-        nobody = Authorization(ZERO_ADDRESS, ZERO_ADDRESS, 0, 0, 0, Digest(bytes(32)))
+        nobody = Authorization(
+            payer=ZERO_ADDRESS,
+            to=ZERO_ADDRESS,
+            value=0,
+            valid_after=0,
+            valid_before=0,
+            nonce=Digest(bytes(32)),
+        )
         calldata = self.encode_transfer_with_authorization(ExactPayment(nobody, bytes(65)))
         responses = []
         for selector in (calldata[:4], _UNKNOWN_SELECTOR):

@@ -129,7 +129,10 @@ AddressView = Literal[
 ]
 
 BytesView = Literal[
-    "attestationDigest", "hashOperation", "possessionDigest", "prospectus", "reportDigest"
+    "hashOperation",
+    "prospectus",
 ]
 
 TextView = Literal["name", "symbol", "version", "whyNot"]
+
+DigestView = Literal["attestationDigest", "possessionDigest", "reportDigest"]

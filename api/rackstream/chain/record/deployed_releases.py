@@ -40,7 +40,8 @@ class DeployedReleases:
         verify unreleased contracts. But a local chain gets the current contracts, even if they are
         unreleased. So does a chain that allows unreleased contracts or already has some.
         """
-        deployment, current = self.deployment, self.current()
+        deployment = self.deployment
+        current = self.current()
         recorded = {entry.release for entry in deployment.contracts.values()}
         is_local = deployment.chain_id == LOCAL_CHAIN_ID
         if is_local or self.allows_unreleased or UNRELEASED in recorded:
@@ -54,7 +55,8 @@ class DeployedReleases:
         recorded, or if that release lacks the contract, `for_new` chooses the release. It always
         chooses for new Vehicles, because a Vehicle works with every release of Offering.
         """
-        recorded, current = self.deployment.contracts, self.for_new()
+        recorded = self.deployment.contracts
+        current = self.for_new()
         first = next(iter(recorded.values()), None)
         system = current if first is None else self._of_entry(first)
         releases = dict.fromkeys(system.contracts, system)

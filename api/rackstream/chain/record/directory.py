@@ -83,7 +83,8 @@ class Directory:
     """
 
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
-        self._client, self._oracle = client, MetricsOracle(client, oracle)
+        self._client = client
+        self._oracle = MetricsOracle(client, oracle)
         self.url = url and file_url(url)
         self._path = path_of(client.chain_id, oracle)
         self._known: dict[object, Announcement] = {}
@@ -122,7 +123,8 @@ class Directory:
     async def accept(self, announcement: Announcement) -> None:
         """Verify an announcement and store it, unless a newer one is stored. Raises BadSignature,
         NotAuthorised or Oversized."""
-        service, signer = announcement.service, announcement.signer
+        service = announcement.service
+        signer = announcement.signer
         if not self._is_signed(announcement):
             raise BadSignature(f"{signer} has not signed this for this platform", value=signer)
         if not await self._with_job(service, [announcement]):

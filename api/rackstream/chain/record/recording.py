@@ -48,7 +48,8 @@ async def recover(platform: Platform) -> list[str]:
     2. If that address has code, find by binary search the block in which the nonce was used.
     3. Identify the contract by the creation code in its transaction, and decode the arguments.
     """
-    client, pending = platform.client, platform.deployment.pending
+    client = platform.client
+    pending = platform.deployment.pending
     if pending is None:
         return []
     sent = await client.nonce_of(pending.deployer, "pending")
@@ -103,7 +104,13 @@ async def add_created(
                 )
             code_hash = hash_of(code)
             entry = ContractRecord(
-                address, block, tx_hash, arguments, released.source_hash, code_hash, release.name
+                address=address,
+                block=block,
+                tx_hash=tx_hash,
+                constructor_arguments=arguments,
+                source_hash=released.source_hash,
+                code_hash=code_hash,
+                release=release.name,
             )
             _add(platform, key, entry)
             return key

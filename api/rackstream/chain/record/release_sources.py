@@ -42,7 +42,8 @@ class ReleaseSources:
 
     def input_of(self, contract: str) -> dict[str, Any]:
         """Build solc's standard JSON input for one contract and the files that it imports."""
-        sources, settings = self.standard_input["sources"], self.standard_input["settings"]
+        sources = self.standard_input["sources"]
+        settings = self.standard_input["settings"]
         return _input_of([self.path_of(contract)], lambda path: sources[path]["content"], settings)
 
 

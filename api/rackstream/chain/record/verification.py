@@ -106,7 +106,8 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]
     Previews (contracts that are in no release) get only check 1. That check does not show what the
     code does, so previews are accepted on local chains only.
     """
-    client, deployment = platform.client, platform.deployment
+    client = platform.client
+    deployment = platform.deployment
     turns = asyncio.Semaphore(_AT_A_TIME)
 
     async def check(key: str, record: ContractRecord) -> list[Finding]:
@@ -188,7 +189,8 @@ async def _creation_findings(
     transaction = await past_transaction(client, record.tx_hash, record.block)
     if transaction is None:
         return [Finding(key, "transaction", f"not in block {record.block}", record.tx_hash)]
-    sender, nonce = parse_address(transaction["from"], "from"), int(transaction["nonce"], 16)
+    sender = parse_address(transaction["from"], "from")
+    nonce = int(transaction["nonce"], 16)
     if transaction.get("to") or created_address(sender, nonce) != record.address:
         return [Finding(key, "transaction", record.tx_hash, f"one that created {record.address}")]
     arguments = encode_arguments(released.inputs, list(_values(record, released)))

@@ -47,7 +47,8 @@ async def trade(run: Run, **given: Any) -> None:
     wallets until an offer is taken. If a trade would be refused, the command signs nothing. It
     gives the reason, and the nearest numbers of shares that would be accepted.
     """
-    action, again = chosen_action(_ACTIONS, given), given["again"]
+    action = chosen_action(_ACTIONS, given)
+    again = given["again"]
     if action == "cluster":
         await commands.list_market.call(run, cluster_id=given["cluster"])
     elif action == "take":

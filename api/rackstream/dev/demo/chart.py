@@ -16,13 +16,21 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.formatting import add_up_in_cents, dollars, percent
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
-INK, MUTED, GRID = "#1b2733", "#56616d", "#e4e8ec"
-BLUE, ORANGE, GREEN = "#0072b2", "#e69f00", "#009e73"
-SKY, VERMILLION, PURPLE = "#56b4e9", "#d55e00", "#cc79a7"
+INK = "#1b2733"
+MUTED = "#56616d"
+GRID = "#e4e8ec"
+BLUE = "#0072b2"
+ORANGE = "#e69f00"
+GREEN = "#009e73"
+SKY = "#56b4e9"
+VERMILLION = "#d55e00"
+PURPLE = "#cc79a7"
 HOLDER_COLOURS = (BLUE, ORANGE, GREEN, VERMILLION, PURPLE, SKY)
 
 USD = 10**6
-WIDTH_INCHES, HEIGHT_INCHES, DPI = 9, 9.6, 200
+WIDTH_INCHES = 9
+HEIGHT_INCHES = 9.6
+DPI = 200
 _NAMES = 0.09
 """The fraction of the figure's width that is reserved for the labels of bars."""
 
@@ -81,7 +89,8 @@ def draw(result: DemoResult, path: Path) -> None:
 
 
 def _headline(figure: Any, result: DemoResult) -> None:
-    total, opened = totals_of(result.end), result.scenario.opened
+    total = totals_of(result.end)
+    opened = result.scenario.opened
     figure.text(0.02, 0.962, opened.spec.name, fontsize=15, fontweight="bold")
     facts = (
         gpus_in_words(result),
@@ -206,7 +215,8 @@ def _earners(axes: Any, result: DemoResult) -> None:
 def _raised(axes: Any, result: DemoResult) -> None:
     """Draw how the investors' and lenders' money was spent or refunded."""
     funding = result.end.funding
-    totals, terms = funding.totals, funding.financing.terms
+    totals = funding.totals
+    terms = funding.financing.terms
     on_order = totals.issued_shares * terms.price_usd6 * terms.on_order_bps // BPS
     parts = {
         "shares: paid\non order": on_order,
@@ -239,8 +249,10 @@ def _bars(
     decimals: int = 2,
 ) -> None:
     """Draw amounts as horizontal bars. Bars are blue, unless `marked` gives them a colour."""
-    names, amounts = list(parts_usd6), add_up_in_cents(list(parts_usd6.values()))
-    total, values = max(sum(amounts), 1), [amount / USD for amount in amounts]
+    names = list(parts_usd6)
+    amounts = add_up_in_cents(list(parts_usd6.values()))
+    total = max(sum(amounts), 1)
+    values = [amount / USD for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]
     axes.barh(names, values, color=colours, alpha=0.8, height=0.62)
     axes.invert_yaxis()

@@ -85,7 +85,8 @@ class Ending:
 
 async def ending_of(scenario: DemoScenario) -> Ending:
     """Read the final state from the chain, all as of one block."""
-    client, opened = scenario.chain.client, scenario.opened
+    client = scenario.chain.client
+    opened = scenario.opened
     newest = await scenario.chain.retry(client.block)
     block = newest.number
     logs = await scenario.oracle.events(
@@ -125,7 +126,8 @@ async def ending_of(scenario: DemoScenario) -> Ending:
     )
     market = None
     if scenario.market is not None:
-        hours, price_usd6 = len(scenario.epochs), scenario.financing.terms.price_usd6
+        hours = len(scenario.epochs)
+        price_usd6 = scenario.financing.terms.price_usd6
         market = await market_result_of(scenario.market, scenario.stablecoin, hours, price_usd6)
     share_loan = None
     if scenario.share_loan is not None:
@@ -160,7 +162,14 @@ def _holder_result(holder: Account, accounts: Sequence[AccountState]) -> HolderR
     claimed = sum(holder.claimed_usd6 for holder in accounts)
     claimable = sum(holder.earned // EARNED_SCALE for holder in accounts)
     held = sum(holder.balance for holder in accounts)
-    return HolderResult(holder.name, holder.address, held, claimed + claimable, claimed, claimable)
+    return HolderResult(
+        name=holder.name,
+        address=holder.address,
+        shares=held,
+        earned_usd6=claimed + claimable,
+        claimed_usd6=claimed,
+        claimable_usd6=claimable,
+    )
 
 
 async def _exact_income(
@@ -186,7 +195,8 @@ def equations_of(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
     """Build all equations. The demo succeeds only if all of them hold."""
-    opened, dues = scenario.opened, [snapshot.loan_due_usd6 for snapshot in scenario.snapshots]
+    opened = scenario.opened
+    dues = [snapshot.loan_due_usd6 for snapshot in scenario.snapshots]
     loan = end.share_loan
     return [
         *_measuring(scenario, end, expected),
@@ -280,7 +290,8 @@ def _leasing(
 def _paying(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
-    state, opened = end.waterfall, scenario.opened
+    state = end.waterfall
+    opened = scenario.opened
     income = end.sales.income
     spent = sum(
         CUSTOMER_FUNDS_USD6 - end.balances[payer.address] for payer in dev_accounts.CUSTOMERS
@@ -313,11 +324,17 @@ def _paying(
             operating_cost_usd6(opened, len(scenario.epochs), energy_wh, available),
             scenario.final_cost_usd6,
         ),
-        equal("holders' part = what was passed to the stream", state.holders_assigned,
-              state.holders_streamed),
-        equal("passed to the stream = funded in the share", state.holders_streamed,
-              end.stream.funded_usd6),
-    ]  # fmt: skip
+        equal(
+            "holders' part = what was passed to the stream",
+            state.holders_assigned,
+            state.holders_streamed,
+        ),
+        equal(
+            "passed to the stream = funded in the share",
+            state.holders_streamed,
+            end.stream.funded_usd6,
+        ),
+    ]
 
 
 def _streaming(end: Ending) -> list[Equation]:
@@ -374,7 +391,8 @@ def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
     if end.market is not None:
         # The buyer of shares came with these dollars.
         received -= end.market.traded_usd6
-    text, due = "claimed + refunded", claimed + end.funding.holders_refunded_usd6
+    text = "claimed + refunded"
+    due = claimed + end.funding.holders_refunded_usd6
     if end.share_loan is not None:
         text += " − interest on the share loan"
         due -= end.share_loan.interest_usd6

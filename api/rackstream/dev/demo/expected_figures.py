@@ -76,7 +76,8 @@ def expected_figures(
 
 def missing_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) -> list[int]:
     """Return, for each epoch, the GPU-seconds in which `gpus` were unavailable, rounded up."""
-    sums, start_ms = [_Sums() for _ in range(epochs)], trace.start_ms
+    sums = [_Sums() for _ in range(epochs)]
+    start_ms = trace.start_ms
     for series in gpus:
         _add_time(sums, series, [at - start_ms for at in series.at_ms])
     return [-((hour.available_ms - len(gpus) * HOUR_MS) // 1_000) for hour in sums]
@@ -87,7 +88,8 @@ def _held_ms(gap: int | None, interval: int) -> int:
 
 
 def _add_time(sums: Sequence[_Sums], series: TraceSeries, times: Sequence[int]) -> None:
-    begins, ends = times[0], times[-1]
+    begins = times[0]
+    ends = times[-1]
     for number, hour in enumerate(sums):
         start = number * HOUR_MS
         hour.contracted_ms += max(0, min(ends, start + HOUR_MS) - max(begins, start))
@@ -101,7 +103,8 @@ def _add_time(sums: Sequence[_Sums], series: TraceSeries, times: Sequence[int]) 
             sums[own].busy_bps_ms += covered * series.busy_bps[index]
             continue
         for number in (own, own + 1):
-            start, end = number * HOUR_MS, (number + 1) * HOUR_MS
+            start = number * HOUR_MS
+            end = (number + 1) * HOUR_MS
             if number >= len(sums) or at < start - _SIGHT_MS:
                 continue
             visible = following is not None and following < end
@@ -122,7 +125,8 @@ def _add_energy(
 ) -> None:
     scaled = before = 0
     for index in range(1, len(times)):
-        earlier, at = times[index - 1], times[index]
+        earlier = times[index - 1]
+        at = times[index]
         watts_bps = idle_watts * _BPS + (max_watts - idle_watts) * series.busy_bps[index - 1]
         scaled += _held_ms(at - earlier, series.interval_ms) * watts_bps
         counter = scaled // _BPS

@@ -57,7 +57,9 @@ class Funding:
         )
 
     def to_json(self) -> dict[str, Any]:
-        totals, loan, price = self.totals, self.loan, self.financing.terms.price_usd6
+        totals = self.totals
+        loan = self.loan
+        price = self.financing.terms.price_usd6
         offering = {
             "sharePriceUsd6": price,
             "issuedWholeShares": totals.issued_shares,
@@ -85,13 +87,16 @@ async def funding_of(
     client: ChainClient, opened: LocalCluster, financing: LocalFinancing, newest: Block
 ) -> Funding:
     """Read the state of the offering and the loan at the block `newest`."""
-    offering, facility = Offering(client, financing.offering), Facility(client, financing.facility)
-    stablecoin, block = Stablecoin(client, opened.stablecoin), newest.number
+    offering = Offering(client, financing.offering)
+    facility = Facility(client, financing.facility)
+    stablecoin = Stablecoin(client, opened.stablecoin)
+    block = newest.number
     movements = []
     for event in await facility.events(
         ["Lent", "ServiceBooked"], from_block=opened.start_block, to_block=block
     ):
-        at, amount = (await client.block(event.log.block_number)).time, event.fields["amountUsd6"]
+        at = (await client.block(event.log.block_number)).time
+        amount = event.fields["amountUsd6"]
         is_lent = event.name == "Lent"
         movements.append(LoanMovement(at, amount if is_lent else 0, 0 if is_lent else amount))
     parties = (dev_accounts.SUPPLIER, *dev_accounts.LENDERS, *WITHOUT_SHARES)

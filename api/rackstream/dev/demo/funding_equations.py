@@ -36,8 +36,11 @@ def equations_of_offering(
 ) -> list[Equation]:
     """Build the offering's equations. `hours` has the figures computed from the trace, and `supply`
     is the number of issued shares."""
-    financing, totals, balances = funding.financing, funding.totals, funding.balances
-    price, issued = financing.terms.price_usd6, sum(SUBSCRIPTIONS.values())
+    financing = funding.financing
+    totals = funding.totals
+    balances = funding.balances
+    price = financing.terms.price_usd6
+    issued = sum(SUBSCRIPTIONS.values())
     has_passed = any(hour.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for hour in hours)
     earned = Fraction(BPS if has_passed else financing.terms.on_order_bps, BPS)
     subscriptions = funding.subscriptions.values()
@@ -99,7 +102,9 @@ def equations_of_loan(
 ) -> list[Equation]:
     """Build the loan's equations. `assigned_usd6` is the total that the waterfall assigned to
     lenders. `dues_usd6` lists, for each snapshot of the demo, the total due by then."""
-    financing, loan, balances = funding.financing, funding.loan, funding.balances
+    financing = funding.financing
+    loan = funding.loan
+    balances = funding.balances
     lent = sum(move.lent_usd6 for move in funding.movements)
     lent_at = max((move.at for move in funding.movements if move.lent_usd6), default=now)
     incurred = lent + math.ceil(exact_interest(funding.movements, now))
@@ -142,7 +147,9 @@ def equations_of_loan(
 def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
     """Compute the interest accrued by the Unix time `until`, in 10⁻⁶ dollars. A payment goes to
     interest before principal. Unpaid interest does not compound."""
-    interest, principal, balance = Fraction(0), 0, 0
+    interest = Fraction(0)
+    principal = 0
+    balance = 0
     for move, following in pairwise([*movements, LoanMovement(until)]):
         balance += move.lent_usd6 - move.booked_usd6
         principal = min(principal + move.lent_usd6, balance + math.ceil(interest))
@@ -151,7 +158,8 @@ def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
 
 
 def _lendable_usd6(funding: Funding, opened: LocalCluster, at: int) -> int:
-    totals, price = funding.totals, opened.term("pricePaidUsd6")
+    totals = funding.totals
+    price = opened.term("pricePaidUsd6")
     value = hardware_value_down(
         price,
         accepted=totals.accepted_gpus,

@@ -107,7 +107,8 @@ async def income_of(
     collected = await payments.events(["VouchersCollected"], from_block=from_block, to_block=block)
     collections = []
     for event in collected:
-        root, amount = Digest(event.fields["receiptsRoot"]), event.fields["collectedUsd6"]
+        root = Digest(event.fields["receiptsRoot"])
+        amount = event.fields["collectedUsd6"]
         collections.append(Collection(root, amount, (await _mined(payments, event)).gas_used))
     sessions = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS))
     channels = [
@@ -120,7 +121,8 @@ async def income_of(
         await payments.account(payer.address, block=block) for payer in dev_accounts.CUSTOMERS
     ]
 
-    stablecoin, settler = Stablecoin(client, opened.stablecoin), X402Settler(client, opened.settler)
+    stablecoin = Stablecoin(client, opened.stablecoin)
+    settler = X402Settler(client, opened.settler)
     pay_to = await settler.pay_to(opened.cluster_id, dev_accounts.GATEWAY.address, block=block)
     holding = {
         place: await stablecoin.balance_of(place, block=block)
@@ -159,14 +161,17 @@ async def _settlements(
         if ahead.name != "SettledAhead":
             continue
         paid = ahead.fields["settledUsd6"]
-        gas, root, used = (await _mined(settler, ahead)).gas_used, None, paid
+        gas = (await _mined(settler, ahead)).gas_used
+        root = None
+        used = paid
         if ahead.fields["batchId"] in said:
             allocated = said[ahead.fields["batchId"]]
             mined = await _mined(settler, allocated)
             credits = [log for log in payments.decode_logs(mined.logs) if log.name == "Credited"]
             words = credits[0].fields["entries"] if credits else []
             used = sum(ExactBatch.of(ahead.fields["entries"]).income_by_payer(words).values())
-            gas, root = gas + mined.gas_used, Digest(allocated.fields["receiptsRoot"])
+            gas = gas + mined.gas_used
+            root = Digest(allocated.fields["receiptsRoot"])
         settlements.append(Settlement(root, paid, paid - used, gas))
     return tuple(settlements)
 

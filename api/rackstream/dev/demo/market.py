@@ -31,7 +31,8 @@ from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.types import Epoch
 
-SELLER, BUYER = dev_accounts.HOLDERS[0], dev_accounts.HOLDERS[4]
+SELLER = dev_accounts.HOLDERS[0]
+BUYER = dev_accounts.HOLDERS[4]
 TRADED_SHARES = 50_000
 """The number of whole shares that are traded, at the offering's price."""
 
@@ -43,7 +44,8 @@ _POLL_SECONDS = 0.05
 
 def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
     """Split the trace's initial GPUs among up to three leases. One GPU stays unleased."""
-    start_ms, customers = trace.start_ms, len(dev_accounts.CUSTOMERS)
+    start_ms = trace.start_ms
+    customers = len(dev_accounts.CUSTOMERS)
     running = [series for series in trace.series if series.from_ms <= start_ms + series.interval_ms]
     leased = running[: min(gpu_count - 1, _MAX_LEASED_GPUS)]
     return [leased[first::customers] for first in range(min(customers, len(leased)))]
@@ -62,13 +64,18 @@ class DemoMarket:
         http: httpx.AsyncClient,
         reporter_urls: Sequence[str],
     ) -> None:
-        self.trace, self.rent_usd6 = trace, rent_usd6
+        self.trace = trace
+        self.rent_usd6 = rent_usd6
         self.gpus = leased_gpus(trace, opened.term("gpuCount"))
         self.paid_usd6 = 0
         """The rent that was passed to the waterfall."""
-        self._opened, self._chain, platform = opened, actors.chain, actors.platform
-        self._reader, self._stablecoin = LeaseReader(platform), platform.stablecoin
-        self.contract, self._shares = platform.get(Leases), platform.get(ShareMarket)
+        self._opened = opened
+        self._chain = actors.chain
+        platform = actors.platform
+        self._reader = LeaseReader(platform)
+        self._stablecoin = platform.stablecoin
+        self.contract = platform.get(Leases)
+        self._shares = platform.get(ShareMarket)
         domain = leases_domain(opened.chain_id, self.contract.address)
         self._collector = StatementCollector(http, reporter_urls, domain)
 
@@ -77,7 +84,8 @@ class DemoMarket:
         hour."""
         if not self.gpus:
             return
-        operator, first = dev_accounts.operator(), self._opened.first_epoch
+        operator = dev_accounts.operator()
+        first = self._opened.first_epoch
         offer = LeaseOffer(
             maker=operator.address,
             taker=ZERO_ADDRESS,
@@ -94,10 +102,8 @@ class DemoMarket:
         )
         await self._chain.call(operator, self.contract, "post", offer)
         for number, gpus in enumerate(self.gpus):
-            lessee, price = (
-                dev_accounts.CUSTOMERS[number].signer,
-                len(gpus) * hours * self.rent_usd6,
-            )
+            lessee = dev_accounts.CUSTOMERS[number].signer
+            price = len(gpus) * hours * self.rent_usd6
             await self._chain.call(
                 lessee, self._stablecoin, "approve", self.contract.address, price
             )
@@ -118,7 +124,8 @@ class DemoMarket:
 
     async def settle(self, statements: Sequence[AgreedStatement]) -> None:
         """Settle one hour of every lease, and forward the rent to the waterfall."""
-        keeper, cluster_id = dev_accounts.keeper(), self._opened.cluster_id
+        keeper = dev_accounts.keeper()
+        cluster_id = self._opened.cluster_id
         for agreed in statements:
             await self._chain.call(
                 keeper, self.contract, "settle", agreed.statement, agreed.signatures
@@ -132,7 +139,8 @@ class DemoMarket:
 
     async def trade(self, price_usd6: int) -> None:
         """Sell TRADED_SHARES from SELLER to BUYER through the share market."""
-        market, units = self._shares, TRADED_SHARES * SHARE
+        market = self._shares
+        units = TRADED_SHARES * SHARE
         offer = ShareOffer(
             maker=SELLER.address,
             taker=ZERO_ADDRESS,
@@ -144,7 +152,8 @@ class DemoMarket:
             expires_at=await self._chain.now() + SECONDS_A_DAY,
             salt=0,
         )
-        share, amount = ClusterShare(market.client, self._opened.share), TRADED_SHARES * price_usd6
+        share = ClusterShare(market.client, self._opened.share)
+        amount = TRADED_SHARES * price_usd6
         await self._chain.call(SELLER.signer, share, "approve", market.address, units)
         await self._chain.send(SELLER.signer, market.address, market.encode("post", astuple(offer)))
         await self._chain.call(BUYER.signer, self._stablecoin, "approve", market.address, amount)

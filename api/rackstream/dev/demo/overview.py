@@ -46,7 +46,8 @@ _ONLY_IF_ANY = ("escrowed", "undistributed")
 def print_overview(result: DemoResult, files: Mapping[str, Path], output: Console) -> None:
     """Print a summary of the demo and its accounting checks, then the paths of `files`."""
     width = min(output.width, WIDTH)
-    opened, total = result.scenario.opened, totals_of(result.end)
+    opened = result.scenario.opened
+    total = totals_of(result.end)
     hours = len(result.scenario.epochs)
     output.print(
         f"\n[bold]{escape(opened.spec.name)}[/]: {hours} hour{'s' * (hours != 1)} replayed in"
@@ -141,7 +142,8 @@ def _raised(result: DemoResult) -> list[tuple[str, str, int]]:
 
 
 def _paid(result: DemoResult) -> list[tuple[str, str, int]]:
-    sales, amounts = result.end.sales, paid_usd6(result)
+    sales = result.end.sales
+    amounts = paid_usd6(result)
     read = sum(proven.receipt.input_tokens for proven in sales.receipts)
     written = sum(proven.receipt.output_tokens for proven in sales.receipts)
     billable = totals_of(result.end).billable_gpu_seconds

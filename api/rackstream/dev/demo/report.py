@@ -100,7 +100,8 @@ def print_report(result: DemoResult, output: Console) -> None:
 
 def conservation(result: DemoResult) -> str:
     """Write the equation that shows where every unit of the received income went."""
-    state, end = result.end.waterfall, result.end
+    state = result.end.waterfall
+    end = result.end
     claimed = sum(holder.claimed_usd6 for holder in end.holders)
     rest = end.stream.funded_usd6 - claimed
     return (
@@ -179,7 +180,8 @@ def _epoch_table(result: DemoResult) -> Table:
             dollars(snapshot.leased_usd6 - leased),
             dollars(snapshot.inference_usd6 - sold),
         )
-        leased, sold = snapshot.leased_usd6, snapshot.inference_usd6
+        leased = snapshot.leased_usd6
+        sold = snapshot.inference_usd6
     total = totals_of(result.end)
     table.add_section()
     table.add_row(
@@ -196,8 +198,11 @@ def _epoch_table(result: DemoResult) -> Table:
 
 def _inference_table(result: DemoResult) -> Table:
     sales = result.end.sales
-    plan, receipts, income = sales.plan, sales.receipts, sales.income
-    by_voucher, by_x402 = sales.by_voucher, sales.by_x402
+    plan = sales.plan
+    receipts = sales.receipts
+    income = sales.income
+    by_voucher = sales.by_voucher
+    by_x402 = sales.by_x402
     median, most = sales.prices_usd6
     table = Table(
         title=f"Paid by the inference: {result.requests_words}",
@@ -244,7 +249,8 @@ def tenths(value: int, unit: int) -> str:
 
 def gpus_in_words(result: DemoResult) -> str:
     """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if not all ran at the same time."""
-    count, recorded = result.scenario.opened.term("gpuCount"), len(result.trace.series)
+    count = result.scenario.opened.term("gpuCount")
+    recorded = len(result.trace.series)
     return f"{count:,} GPUs" if count == recorded else f"{recorded:,} GPUs, {count:,} at once"
 
 
@@ -259,7 +265,8 @@ def paid_usd6(result: DemoResult) -> dict[str, int]:
 
 def earned_usd6(result: DemoResult) -> dict[str, int]:
     """Break down the customers' payments by recipient. The parts add up to `paid_usd6`."""
-    state, income = result.end.waterfall, result.end.sales.income
+    state = result.end.waterfall
+    income = result.end.sales.income
     return {
         "operator": state.operator_earned,
         "escrowed": state.escrowed,
@@ -348,7 +355,9 @@ def _equation_table(equations: Sequence[Equation]) -> Table:
 def summary_of(result: DemoResult) -> dict[str, Any]:
     """Build the content of `summary.json`. Ratios are in basis points, rounded down. Integers above
     2^53 − 1 are written as strings."""
-    scenario, end, total = result.scenario, result.end, totals_of(result.end)
+    scenario = result.scenario
+    end = result.end
+    total = totals_of(result.end)
     plan = end.sales.plan
     contracted = max(total.contracted_gpu_seconds, 1)
     return {

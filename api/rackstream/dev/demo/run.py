@@ -107,7 +107,8 @@ class DemoOptions:
 
 def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool) -> int:
     """Run the demo and return its exit status. With `is_full`, print all tables too."""
-    console, workspace = Console(), Workspace(output.resolve())
+    console = Console()
+    workspace = Workspace(output.resolve())
     display = ProgressDisplay(console)
     try:
         with long_command(), claimed(workspace), display.progress:
@@ -143,9 +144,12 @@ class _Run:
         supervisor: Supervisor,
         display: ProgressDisplay,
     ) -> None:
-        self._options, self._workspace = options, workspace
-        self._supervisor, self._display = supervisor, display
-        self._started, self._records = time.monotonic(), workspace.state / "deployments"
+        self._options = options
+        self._workspace = workspace
+        self._supervisor = supervisor
+        self._display = display
+        self._started = time.monotonic()
+        self._records = workspace.state / "deployments"
         task = display.task("reading the traces", 2)
         with _named(options.trace):
             self._recording = Recording.load(options.trace, options.trace_layout, is_repeated=False)
@@ -177,7 +181,9 @@ class _Run:
         self._gateway = GatewayOptions(port, upstream_port, fleet, CONFIRMATIONS, COLLECT_SECONDS)
 
     def run(self, launcher: Launcher) -> DemoResult:
-        workspace, trace, epochs = self._workspace, self._recording.trace, self._epochs
+        workspace = self._workspace
+        trace = self._recording.trace
+        epochs = self._epochs
         postgres = Postgres(workspace.state / "postgres")
         migration = partial(migrate, launcher, workspace.logs)
         with postgres.starting(self._supervisor, DATABASES, migration, is_disposable=True):
@@ -266,7 +272,14 @@ class _Run:
             market = share_loan = None
             if (rent_usd6 := self._options.rent_usd6) is not None:
                 urls = [reporter.url for reporter in stack.reporters]
-                market = DemoMarket(opened, actors, trace, rent_usd6, http, urls)
+                market = DemoMarket(
+                    opened=opened,
+                    actors=actors,
+                    trace=trace,
+                    rent_usd6=rent_usd6,
+                    http=http,
+                    reporter_urls=urls,
+                )
                 await market.rent(len(self._epochs))
                 share_loan = DemoShareLoan(opened, actors)
             replaying = display.task("replaying, hour by hour", len(self._epochs))

@@ -131,9 +131,12 @@ class Sales:
 
 
 def equations_of_sales(sales: Sales) -> list[Equation]:
-    asked, receipts, income = sales.plan.requests, sales.receipts, sales.income
+    asked = sales.plan.requests
+    receipts = sales.receipts
+    income = sales.income
     quoted = [PRICE.charge_up_usd6(sent.context_tokens, sent.generated_tokens) for sent in asked]
-    by_voucher, by_x402 = sales.by_voucher, sales.by_x402
+    by_voucher = sales.by_voucher
+    by_x402 = sales.by_x402
     deposited = INFERENCE_FUNDS_USD6 * len(dev_accounts.DEPOSITORS)
     charged = [proven.receipt for proven in receipts]
     return [

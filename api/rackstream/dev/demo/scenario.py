@@ -350,7 +350,8 @@ class DemoScenario:
         sent = -1
         while True:
             # Each of the gateway's transactions must be final before it sends the next one.
-            before, sent = sent, await self.chain.retry(self._gateway_nonce)
+            before = sent
+            sent = await self.chain.retry(self._gateway_nonce)
             if sent != before:
                 await self._confirm(CONFIRMATIONS)
             self.charged = await self.customers.charged()

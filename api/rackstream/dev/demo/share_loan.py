@@ -22,7 +22,8 @@ from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, Sha
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.types import BPS, Address
 
-BORROWER, LENDER = dev_accounts.HOLDERS[1], dev_accounts.SHARE_LENDER
+BORROWER = dev_accounts.HOLDERS[1]
+LENDER = dev_accounts.SHARE_LENDER
 PLEDGED_SHARES = 200_000
 """The number of whole shares that are pledged as collateral."""
 RATE_BPS = 1_100
@@ -62,14 +63,16 @@ class DemoShareLoan:
         self.wallet: Address | None = None
         self.principal_usd6 = 0
         self.steps: list[tuple[int, str]] = []
-        self._actors, self._chain = actors, actors.chain
+        self._actors = actors
+        self._chain = actors.chain
         self._share = ClusterShare(actors.chain.client, opened.share)
         self._is_released = False
 
     async def borrow(self) -> None:
         """Take the loan, unless it is already taken or no income is streaming. The cluster's
         figures must be up to date."""
-        chain, loans = self._chain, self.contract
+        chain = self._chain
+        loans = self.contract
         if self.wallet is not None or not await chain.retry(self._principal):
             return
         # A restarted node could have lost a part of the income.
@@ -82,12 +85,14 @@ class DemoShareLoan:
         units = PLEDGED_SHARES * SHARE
         await chain.call(BORROWER.signer, self._share, "approve", loans.address, units)
         await chain.call(BORROWER.signer, loans, "borrow", offer, BORROWER.address, units, amount)
-        self.wallet, self.principal_usd6 = wallet, amount
+        self.wallet = wallet
+        self.principal_usd6 = amount
         await self._note(f"{BORROWER.name} borrows {dollars(amount)} on {PLEDGED_SHARES:,} shares")
 
     async def collect(self) -> None:
         """Repay the loan from its wallet's income, and release the shares if nothing is owed."""
-        chain, keeper = self._chain, dev_accounts.keeper()
+        chain = self._chain
+        keeper = dev_accounts.keeper()
         if self.wallet is None or self._is_released:
             return
         if await chain.retry(partial(self._share.claimable_usd6, self.wallet)):
@@ -107,7 +112,8 @@ class DemoShareLoan:
         return principal_down(streaming, await self._share.total_supply(), self.share_price_usd6)
 
     async def _offer(self, amount_usd6: int) -> LoanOffer:
-        chain, loans = self._chain, self.contract
+        chain = self._chain
+        loans = self.contract
         offer = LoanOffer(
             maker=LENDER.address,
             taker=BORROWER.address,

@@ -56,10 +56,14 @@ class ShareLoanResult:
     @property
     def exact_interest(self) -> Fraction:
         """Return the simple interest up to the last payment. Payments cover interest first."""
-        interest, principal, since, paid = Fraction(0), self.principal_usd6, self.borrowed_at, 0
+        interest = Fraction(0)
+        principal = self.principal_usd6
+        since = self.borrowed_at
+        paid = 0
         for at, amount in self.payments:
             interest += Fraction(principal * RATE_BPS * (at - since), BPS * YEAR_SECONDS)
-            since, paid = at, paid + amount
+            since = at
+            paid = paid + amount
             principal = min(principal, self.principal_usd6 + math.floor(interest) - paid)
         return interest
 

@@ -142,10 +142,24 @@ class Anvil:
         # The clock of a restored chain must not go back.
         clock = newest_block(self._state)[1] if restored else self._genesis_time
         command = [
-            "anvil", "--silent", "--host", HOST, "--port", str(self.port),
-            "--accounts", str(self._accounts), "--mnemonic", MNEMONIC, "--hardfork", "cancun",
-            "--timestamp", str(clock), "--cache-path", str(self._history), *self.options,
-        ]  # fmt: skip
+            "anvil",
+            "--silent",
+            "--host",
+            HOST,
+            "--port",
+            str(self.port),
+            "--accounts",
+            str(self._accounts),
+            "--mnemonic",
+            MNEMONIC,
+            "--hardfork",
+            "cancun",
+            "--timestamp",
+            str(clock),
+            "--cache-path",
+            str(self._history),
+            *self.options,
+        ]
         if restored:
             command += ["--load-state", str(self._state)]
         # Anvil writes hundreds of megabytes of past states there, and does not delete them.

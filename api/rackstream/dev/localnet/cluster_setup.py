@@ -19,7 +19,8 @@ YEAR_SECONDS = 365 * 86_400
 
 PRICE_PER_GPU_USD6 = 25_000 * USD
 """The price of one used H100 in 2026, including installation."""
-IDLE_WATTS, MAX_WATTS = 100, 700
+IDLE_WATTS = 100
+MAX_WATTS = 700
 
 CUSTOMER_FUNDS_USD6 = 10**9 * USD
 
@@ -106,7 +107,14 @@ def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
     acceptance test, because they never all run at once."""
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)
-    return ClusterFile("Rackstream Cluster 1", "RACK1", None, OFFERED_SHARES * SHARE, spec, gpus)
+    return ClusterFile(
+        name="Rackstream Cluster 1",
+        symbol="RACK1",
+        issuer=None,
+        authorised_shares=OFFERED_SHARES * SHARE,
+        spec=spec,
+        gpus=gpus,
+    )
 
 
 def opened_of(

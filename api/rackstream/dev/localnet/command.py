@@ -26,21 +26,32 @@ _SALE_OPTIONS = ("input_price", "output_price", "key_file")
 
 @click.command()
 @click.option(
-    "--model-server", "model_servers", metavar="URL", multiple=True,
+    "--model-server",
+    "model_servers",
+    metavar="URL",
+    multiple=True,
     help="Sell the models of this OpenAI-compatible server for test dollars. Can be repeated.",
-)  # fmt: skip
+)
 @click.option(
-    "--input-price", type=SixDecimals(), default="3", show_default=True,
+    "--input-price",
+    type=SixDecimals(),
+    default="3",
+    show_default=True,
     help="Dollars for a million input tokens of these models.",
-)  # fmt: skip
+)
 @click.option(
-    "--output-price", type=SixDecimals(), default="15", show_default=True,
+    "--output-price",
+    type=SixDecimals(),
+    default="15",
+    show_default=True,
     help="Dollars for a million output tokens of these models.",
-)  # fmt: skip
+)
 @click.option(
-    "--model-server-key", "key_file", type=InputFile(),
+    "--model-server-key",
+    "key_file",
+    type=InputFile(),
     help="File with the API key that these servers need.",
-)  # fmt: skip
+)
 @click.option(
     "--trace",
     type=InputFile(),
@@ -57,21 +68,37 @@ _SALE_OPTIONS = ("input_price", "output_price", "key_file")
     help="A PostgreSQL server to use instead of the embedded one. Such a run cannot be continued.",
 )
 @click.option(
-    "--anvil-port", envvar="ANVIL_PORT", type=click.IntRange(1, 65_535), default=8545,
-    show_default=True, help="Port of the chain's node.",
-)  # fmt: skip
+    "--anvil-port",
+    envvar="ANVIL_PORT",
+    type=click.IntRange(1, 65_535),
+    default=8545,
+    show_default=True,
+    help="Port of the chain's node.",
+)
 @click.option(
-    "--reporter-port", envvar="REPORTER_PORT", type=click.IntRange(1, 65_532), default=8101,
-    show_default=True, help="Port of the first reporter. The others use the next three.",
-)  # fmt: skip
+    "--reporter-port",
+    envvar="REPORTER_PORT",
+    type=click.IntRange(1, 65_532),
+    default=8101,
+    show_default=True,
+    help="Port of the first reporter. The others use the next three.",
+)
 @click.option(
-    "--gateway-port", envvar="GATEWAY_PORT", type=click.IntRange(1, 65_534), default=8201,
-    show_default=True, help="Port of the gateway. The model's server uses the next one.",
-)  # fmt: skip
+    "--gateway-port",
+    envvar="GATEWAY_PORT",
+    type=click.IntRange(1, 65_534),
+    default=8201,
+    show_default=True,
+    help="Port of the gateway. The model's server uses the next one.",
+)
 @click.option(
-    "--web-port", envvar="WEB_PORT", type=click.IntRange(1, 65_535), default=8500,
-    show_default=True, help="Port of the web pages.",
-)  # fmt: skip
+    "--web-port",
+    envvar="WEB_PORT",
+    type=click.IntRange(1, 65_535),
+    default=8500,
+    show_default=True,
+    help="Port of the web pages.",
+)
 @requests_option
 @trace_layout_option
 @requests_layout_option

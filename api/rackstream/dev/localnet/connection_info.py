@@ -82,7 +82,8 @@ def sale_screen(
     sale: Sale, own: OwnCluster, gateway: GatewayOptions, web_url: str, trial: Account
 ) -> list[tuple[str, str]]:
     """Return (label, value) lines that tell the user what is for sale and how to buy it."""
-    key, cluster_url = _key(trial), f"{web_url}/cluster/{own.cluster_id}"
+    key = _key(trial)
+    cluster_url = f"{web_url}/cluster/{own.cluster_id}"
     models = {model.name: model for server in sale.servers for model in server.models}
     names = ", ".join(list(models)[:_SHOWN_MODELS])
     if len(models) > _SHOWN_MODELS:
@@ -121,7 +122,8 @@ def _curl(gateway: GatewayOptions, key: str, model: str = MODEL, kind: Kind = Ki
     url = f"{gateway.url}/v1/chat/completions"
     body = {"model": model, "messages": [{"role": "user", "content": _QUESTION}], "max_tokens": 60}
     if kind is Kind.EMBEDDING:
-        url, body = f"{gateway.url}/v1/embeddings", {"model": model, "input": _QUESTION}
+        url = f"{gateway.url}/v1/embeddings"
+        body = {"model": model, "input": _QUESTION}
     given = ["-H", f"authorization: Bearer {key}", "-d", json.dumps(body)]
     return shlex.join(["curl", "-i", url, *given])
 

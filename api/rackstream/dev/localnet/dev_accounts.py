@@ -14,13 +14,21 @@ from rackstream.keys import well_known_key
 from rackstream.types import Address
 
 DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = range(7)
-ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
+ISSUER = 7
+OPERATOR = 8
+TRUSTEE = 9
 """The indexes of a cluster's accounts. In an offered cluster, `ISSUER` is the sponsor."""
-LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
+LEAD_AGENT = GUARDIAN
+TRANSFER_AGENT = COMPLIANCE
 """The lenders' agent uses the guardian's account, and the transfer agent uses the compliance role's
 account. All of ape's twenty test accounts already have a role."""
-_FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
-_FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
+_FIRST_HOLDER = 10
+_FIRST_CUSTOMER = 16
+KEEPER = 19
+_FIRST_REPORTER = 20
+_FIRST_TRANSMITTER = 24
+_FIRST_AGENT = 30
+_FIRST_SESSION = 40
 MAX_AGENTS = 10
 WITH_GAS = 40
 """The number of accounts that Anvil funds with gas, starting at index 0."""
@@ -66,7 +74,8 @@ HOLDERS = _accounts(
     ),
 )
 CUSTOMERS = _accounts(_FIRST_CUSTOMER, ("Chat service", "Code assistant", "Image studio"))
-DEPOSITORS, PAYER_BY_REQUEST = CUSTOMERS[:2], CUSTOMERS[2]
+DEPOSITORS = CUSTOMERS[:2]
+PAYER_BY_REQUEST = CUSTOMERS[2]
 """The customers that pay for inference by voucher, and the one that pays by x402."""
 REPORTERS = _accounts(_FIRST_REPORTER, tuple(f"reporter-{n}" for n in range(1, 5)))
 TRANSMITTERS = _accounts(_FIRST_TRANSMITTER, tuple(f"transmitter-{n}" for n in range(1, 5)))

@@ -71,7 +71,9 @@ class Financiers:
 
         Call this only after Anvil has saved the chain in a checkpoint.
         """
-        chain, facility, offering = self._chain, self._facility, self._offering
+        chain = self._chain
+        facility = self._facility
+        offering = self._offering
         for lender in self._lenders:
             if amount := await chain.retry(partial(facility.claimable_usd6, lender.address)):
                 claim = facility.encode("claim", lender.address)
@@ -99,7 +101,8 @@ class Financiers:
 
     async def _lift_lock_up(self) -> None:
         """Unlock the shares early. Otherwise they stay locked until all GPUs are accepted."""
-        chain, vehicle = self._chain, self._vehicle
+        chain = self._chain
+        vehicle = self._vehicle
         share = await chain.retry(lambda: vehicle.read("share"))
         identities = IdentityRegistry(
             chain.client, await chain.retry(lambda: vehicle.read("IDENTITIES"))
@@ -125,8 +128,10 @@ class Financiers:
         await self._note(f"The supplier is paid the other {dollars(rest)} from escrow")
 
     async def _borrow(self) -> None:
-        facility, rate_bps = self._facility, local_financing.RATE_BPS
-        payee, agent = dev_accounts.SUPPLIER, dev_accounts.account(dev_accounts.LEAD_AGENT)
+        facility = self._facility
+        rate_bps = local_financing.RATE_BPS
+        payee = dev_accounts.SUPPLIER
+        agent = dev_accounts.account(dev_accounts.LEAD_AGENT)
         terms = (
             self._financing.principal_usd6,
             rate_bps,

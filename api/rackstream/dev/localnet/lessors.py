@@ -32,9 +32,11 @@ class Lessors:
         """Assign GPUs to new leases of the built-in offers. Leases of users' offers are skipped."""
         if not self._clusters:
             return
-        chain, platform = self._actors.chain, self._actors.platform
+        chain = self._actors.chain
+        platform = self._actors.platform
         count = await chain.retry(lambda: platform.get(Leases).read("leaseCount"))
-        first, self._seen = self._seen + 1, count
+        first = self._seen + 1
+        self._seen = count
         for lease_id in range(first, count + 1):
             book = await chain.retry(lambda: read_book(platform))
             lease = book.lease(lease_id)

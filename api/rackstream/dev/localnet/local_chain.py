@@ -23,7 +23,8 @@ from rackstream.kit.processes import ProcessFailure, Supervisor
 from rackstream.types import Address
 
 # Gas is free on a local chain, so no estimate is needed.
-_GAS_LIMIT, _CREATION_GAS_LIMIT = 5_000_000, 15_000_000
+_GAS_LIMIT = 5_000_000
+_CREATION_GAS_LIMIT = 15_000_000
 _FEES = Fees(max_fee=200 * 10**9, max_priority_fee=10**9)
 
 _POLL_SECONDS = 0.01
@@ -104,7 +105,15 @@ class LocalChain:
         async def prepare() -> _Sent:
             nonce = await self._next_nonce(signer.address)
             signed = sign_transaction(
-                signer, Transaction(self.client.chain_id, nonce, to, data, gas, _FEES)
+                signer,
+                Transaction(
+                    chain_id=self.client.chain_id,
+                    nonce=nonce,
+                    to=to,
+                    data=data,
+                    gas_limit=gas,
+                    fees=_FEES,
+                ),
             )
             return _Sent(signed, signer.address, to, data, (await self.client.block()).time)
 

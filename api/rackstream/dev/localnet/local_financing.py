@@ -32,7 +32,9 @@ ON_ORDER_BPS = 3_000
 
 LOAN_BPS = 1_000
 """The fraction of the GPUs' price that the loan pays, in basis points."""
-RATE_BPS, PERIODS, REPAYMENT = 900, 60, "level"
+RATE_BPS = 900
+PERIODS = 60
+REPAYMENT = "level"
 TABLE = REPAYMENTS[REPAYMENT](RATE_BPS, PERIODS)
 _LENDERS_BPS = dict(zip(dev_accounts.LENDERS, (6_000, 4_000), strict=True))
 

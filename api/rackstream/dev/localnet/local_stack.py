@@ -156,8 +156,11 @@ class _Run:
         output: Console,
         say: Callable[[str], None],
     ) -> None:
-        self._options, self._saved, self._supervisor = options, saved, supervisor
-        self._output, self._say = output, say
+        self._options = options
+        self._saved = saved
+        self._supervisor = supervisor
+        self._output = output
+        self._say = say
         # With a real model server, the output is short and omits the built-in clusters.
         self._tell = say if options.sale is None else lambda _: None
         self._state = options.workspace.state
@@ -175,7 +178,8 @@ class _Run:
         self._web = WebOptions(options.web_port, self._state / "documents")
 
     def run(self, launcher: Launcher, ending: ExitStack) -> None:
-        options, node = self._options, self._node
+        options = self._options
+        node = self._node
         with _database(options, self._supervisor, launcher, ending, self._now) as database_url:
             opened, run = run_stopped_by_signals(self._set_up())
         stack = ServiceProcesses(
@@ -220,7 +224,8 @@ class _Run:
         return found
 
     async def _set_up(self) -> tuple[LocalCluster, SavedRun]:
-        options, saved = self._options, self._saved
+        options = self._options
+        saved = self._saved
         if saved is not None:
             opened = self._reopen(saved)
         async with actors_on(self._node, self._supervisor, options.deployments) as actors:
@@ -245,7 +250,8 @@ class _Run:
             on_step=self._tell,
         )
         await inference.authorise(actors, dev_accounts.CUSTOMERS[0], _TRIAL, _TRIAL_USD6)
-        root, price_usd6 = to_hex(opened.gpus.root), self._options.price_usd6
+        root = to_hex(opened.gpus.root)
+        price_usd6 = self._options.price_usd6
         run = SavedRun(opened.cluster_id, opened.first_epoch, root, price_usd6)
         if is_own:
             self._tell("adding a second cluster and an open offering")
@@ -260,7 +266,8 @@ class _Run:
 
     def _reopen(self, saved: SavedRun) -> LocalCluster:
         """Restore an earlier run's cluster. Raises StateRefused if the trace has different GPUs."""
-        options, trace = self._options, self._recording.trace
+        options = self._options
+        trace = self._recording.trace
         anchor_ms = saved.first_epoch * EPOCH_SECONDS * 1_000
         gpus = self._recording.gpus(ClusterId(saved.cluster_id), anchor_ms)
         if to_hex(gpus.root) != saved.gpu_set_root:
@@ -301,7 +308,9 @@ class _Run:
         stack: ServiceProcesses,
         clusters: list[Telemetry],
     ) -> None:
-        options, node, say = self._options, self._node, self._tell
+        options = self._options
+        node = self._node
+        say = self._tell
         if run.price_usd6 != options.price_usd6:
             self._say(
                 f"leases still cost {dollars(run.price_usd6)} per busy GPU-hour; only a --fresh"
@@ -311,7 +320,8 @@ class _Run:
             chain = actors.chain
             lessees = [LeaseCustomers(opened, chain, run.price_usd6)]
             if run.second_cluster_id is not None:
-                price_usd6, second = run.second_price_usd6, run.second_cluster_id
+                price_usd6 = run.second_price_usd6
+                second = run.second_cluster_id
                 lessees.append(LeaseCustomers(opened, chain, price_usd6, ClusterId(second)))
             leases = LeasePayments(opened, chain, lessees, say)
             if self._saved is not None:

@@ -35,7 +35,8 @@ often, so a crash cannot undo a final collection. The number also sets how often
 because the gateway runs one collection at a time."""
 
 _POLL_SECONDS = 0.25
-_MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
+_MAX_TICK_SECONDS = 20
+_BLOCKS_PER_TICK_SECOND = 2_000
 """Empty blocks come a second apart at first. The interval grows with the chain, because a longer
 chain makes checkpoints slower."""
 _CHECKPOINT_SECONDS = 30
@@ -62,7 +63,9 @@ class LeasePayments:
         say: Callable[[str], None],
     ) -> None:
         self._oracle = MetricsOracle(chain.client, opened.oracle)
-        self._chain, self._customers, self._say = chain, customers, say
+        self._chain = chain
+        self._customers = customers
+        self._say = say
         self._counted = opened.first_epoch - 1
         self._told_at = time.monotonic()
 
@@ -122,7 +125,9 @@ async def keep_running(
 ) -> None:
     """Run until cancelled. Raises ProcessFailure."""
     buying = asyncio.create_task(_buy(customers, requests, say))
-    tick_at, checkpoint_at, kept = 0.0, 0.0, 0
+    tick_at = 0.0
+    checkpoint_at = 0.0
+    kept = 0
     try:
         while True:
             if time.monotonic() >= tick_at:
@@ -135,11 +140,13 @@ async def keep_running(
                     await lessors.assign()
                 except (ContractReverted, InvalidInput) as refusal:
                     say(f"a lease got no GPUs: {refusal}")
-            newest, now = (await chain.retry(chain.client.block)).number, time.monotonic()
+            newest = (await chain.retry(chain.client.block)).number
+            now = time.monotonic()
             # Missed hours are reported quickly, and final blocks must be in a checkpoint.
             if newest >= kept + CONFIRMATIONS // 2 or (newest > kept and now > checkpoint_at):
                 await chain.checkpoint()
-                checkpoint_at, kept = now + _CHECKPOINT_SECONDS, newest
+                checkpoint_at = now + _CHECKPOINT_SECONDS
+                kept = newest
             await asyncio.sleep(_POLL_SECONDS)
     finally:
         buying.cancel()
@@ -150,7 +157,8 @@ async def _buy(
 ) -> None:
     """Replay the recorded requests endlessly. Pause whenever spending by voucher exceeds the target
     rate. Payments by x402 do not count towards that rate."""
-    paid_until, spent_usd6 = time.monotonic() - _STARTING_SECONDS, 0
+    paid_until = time.monotonic() - _STARTING_SECONDS
+    spent_usd6 = 0
     for request in cycle(requests):
         try:
             await customers.ask([request])
@@ -163,5 +171,6 @@ async def _buy(
             seconds = min(time.monotonic() - paid_until, _STARTING_SECONDS)
             if spent_usd6 < seconds * _SPENT_USD6_PER_SECOND:
                 continue
-        paid_until, spent_usd6 = time.monotonic(), 0
+        paid_until = time.monotonic()
+        spent_usd6 = 0
         await asyncio.sleep(_BUY_SECONDS)

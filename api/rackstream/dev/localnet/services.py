@@ -174,7 +174,8 @@ class ServiceProcesses:
         self._launcher = launcher
         self._rpc_url = rpc_url
         self.deployments = deployments
-        self._folder, self._logs = workspace.state, workspace.logs
+        self._folder = workspace.state
+        self._logs = workspace.logs
         self._database_url = database_url
         self._poll_ms = poll_ms
         self._programs: list[Program] = []

@@ -14,7 +14,9 @@ from rackstream.dev.scenario.quiet_chain import call
 def fail_order(offered: OfferedCluster) -> LifeOutcome:
     """Advance to the delivery deadline, and refund all subscribers. Raises ModelDiffers."""
     started = time.monotonic()
-    plan, chain, cluster = offered.plan, offered.chain, offered.cluster_id
+    plan = offered.plan
+    chain = offered.chain
+    cluster = offered.cluster_id
     sold = plan.shares * plan.share_price_usd6
     deposit = sold * plan.on_order_bps // BPS
     returned = deposit * (plan.returned_bps or 0) // BPS

@@ -11,13 +11,17 @@ from rackstream.dev.scenario.outcome import VoteResult
 from rackstream.dev.scenario.quiet_chain import PlannedCall, call
 from rackstream.domain.signing.hashing import keccak256
 
-_DELEGATE_DAY, _PROPOSE_DAY, _VOTE_DAY, _EXECUTE_DAY = 1, 2, 6, 13
+_DELEGATE_DAY = 1
+_PROPOSE_DAY = 2
+_VOTE_DAY = 6
+_EXECUTE_DAY = 13
 """Days of the month. Voting begins 3 days after the proposal, and lasts 7 days."""
 
 ACT_DAY: Final = _EXECUTE_DAY + 14
 """The day of the month from which the Vehicle can execute the approved calls."""
 
-_AGAINST, _FOR = 0, 1
+_AGAINST = 0
+_FOR = 1
 
 VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 """A call, given as the contract, the function's name and the arguments."""
@@ -35,7 +39,8 @@ class HolderVote:
         calls: Sequence[VehicleCall],
         refuses: bool = False,
     ) -> None:
-        self._offered, self._refuses = offered, refuses
+        self._offered = offered
+        self._refuses = refuses
         largest = sorted(offered.investors, key=lambda investor: -investor.shares)
         self._ballots = list(
             zip(
@@ -57,7 +62,8 @@ class HolderVote:
 
     def calls_on(self, day: int) -> list[PlannedCall]:
         """Return the transactions to send on a day of the month. The first day is 1."""
-        share, governor = self._offered.share, self._offered.governor
+        share = self._offered.share
+        governor = self._offered.governor
         ballots = [(voter.account.address, choice) for voter, choice in self._ballots]
         if day == _DELEGATE_DAY:
             return [call(voter, share, "delegate", voter) for voter, _ in ballots]

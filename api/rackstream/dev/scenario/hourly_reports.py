@@ -64,8 +64,16 @@ class HourlyReports:
         seconds = self.gpus * HOUR
         available = 0 if down else seconds
         used = available * busy_bps // BPS
-        figures = ClusterFigures(self.cluster_id, energy_wh, seconds, available, used, used)
-        report, packed = ClusterReport(figures, Digest(bytes(32))), figures.pack()
+        figures = ClusterFigures(
+            cluster_id=self.cluster_id,
+            energy_wh=energy_wh,
+            contracted_gpu_seconds=seconds,
+            available_gpu_seconds=available,
+            busy_gpu_seconds=used,
+            billable_gpu_seconds=used,
+        )
+        report = ClusterReport(figures, Digest(bytes(32)))
+        packed = figures.pack()
         calls = [self._call(Epoch(epoch), report, packed) for epoch in range(first, first + count)]
         oracle = self.domain.verifying_contract
         return PlannedCall(

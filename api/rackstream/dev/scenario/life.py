@@ -111,8 +111,10 @@ class Life:
     """Simulates a cluster's life, starting when its GPUs are delivered. Call `run` only once."""
 
     def __init__(self, offered: OfferedCluster, on_day: OnDay) -> None:
-        self._offered, self._on_day = offered, on_day
-        self._plan, self._platform = offered.plan, offered.platform
+        self._offered = offered
+        self._on_day = on_day
+        self._plan = offered.plan
+        self._platform = offered.platform
         self._cluster = offered.cluster_id
         self._started = time.monotonic()
         self._compared = 0
@@ -138,7 +140,9 @@ class Life:
         self._waiting += accept_and_lend(self._offered)
         self._model.loans = [loan.lent_at(self._now) for loan in plan.facilities]
         nothing = (0,) * len(plan.facilities)
-        self._before = _Totals(0, nothing, 0, 0, 0, nothing)
+        self._before = _Totals(
+            operator=0, assigned=nothing, reserve=0, holders=0, costs=0, interest=nothing
+        )
         self._pay(0)
         for month in range(1, plan.months + 1):
             replacement = self._propose_replacement(month)
@@ -175,9 +179,11 @@ class Life:
         self._waiting = []
 
     def _report(self, hours: int, month: int) -> None:
-        energy_wh, is_down = self._plan.energy_wh(month), self._plan.is_down(month)
+        energy_wh = self._plan.energy_wh(month)
+        is_down = self._plan.is_down(month)
         busy_bps = self._plan.busy_bps(month)
-        reports, first = self._offered.reports, self._now // HOUR
+        reports = self._offered.reports
+        first = self._now // HOUR
         self._waiting.append(
             reports.post(ANYONE.address, first, hours, energy_wh, busy_bps=busy_bps, down=is_down)
         )
@@ -185,7 +191,8 @@ class Life:
 
     def _pay(self, month: int, refinancing: _Opening | None = None) -> None:
         """Run a payday: customers pay, income is distributed, and loan payments are booked."""
-        income, model = self._plan.income_usd6(month), self._model
+        income = self._plan.income_usd6(month)
+        model = self._model
         if income:
             arguments = (self._cluster, income, int(IncomeKind.LEASE), bytes(32))
             self._waiting.append(
@@ -221,7 +228,8 @@ class Life:
         """Start the vote to replace the operator, if it is planned for this month."""
         if self._plan.outage is None or self._plan.outage.vote_month != month:
             return ()
-        authority, role = self._platform.authority, roles.over(roles.OPERATOR, self._cluster)
+        authority = self._platform.authority
+        role = roles.over(roles.OPERATOR, self._cluster)
         calls: list[VehicleCall] = [
             (authority, "revokeRole", role, OPERATOR.address),
             (authority, "grantRole", role, NEW_OPERATOR.address, 0),
@@ -240,7 +248,8 @@ class Life:
         self._waiting += [self._offered.act(*args) for args in calls]
 
     def _withdrawal(self, operator: Account) -> PlannedCall:
-        waterfall, address = self._platform.waterfall, operator.address
+        waterfall = self._platform.waterfall
+        address = operator.address
         return call(address, waterfall, "withdrawOperatingCost", self._cluster, address)
 
     @property
@@ -266,7 +275,8 @@ class Life:
         """Start the vote on the refinancing loan, if it is planned for this month."""
         if self._plan.refinancing is None or self._plan.refinancing.month != month:
             return None
-        (old, spare, *_), payday = self._offered.facilities, self._now + MONTH_SECONDS
+        old, spare, *_ = self._offered.facilities
+        payday = self._now + MONTH_SECONDS
         limit = min(self._model.loans[0].owed(payday), refinancing_ceiling_usd6(self._plan))
         if limit < USD:
             return None
@@ -312,7 +322,8 @@ class Life:
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:
             return
-        plan, has_ended = self._plan, self._auction_month == result.number - 1
+        plan = self._plan
+        has_ended = self._auction_month == result.number - 1
         if has_ended and plan.bid_usd6 >= self._floors[-1]:
             self._sell(result.number)
             return
@@ -323,7 +334,8 @@ class Life:
         floor = (
             next_floor_up(self._floors[-1]) if has_ended else first_floor_up(book, plan.price_usd6)
         )
-        auction, facility = self._offered.auction, self._offered.facilities[lead]
+        auction = self._offered.auction
+        facility = self._offered.facilities[lead]
         calls = [] if self._auction_month is None else [call(ANYONE.address, auction, "expire")]
         calls.append(call(LENDERS[lead].address, auction, "enforce", facility.address, 0))
         bids = [*self._rivals, (BUYER, plan.bid_usd6)]
@@ -359,7 +371,9 @@ class Life:
             self._distribute()
             self._mine()
         self._now += 2 * DAY
-        offered, model, platform = self._offered, self._model, self._platform
+        offered = self._offered
+        model = self._model
+        platform = self._platform
         owners = [investor.account.address for investor in offered.investors]
         if model.operator_earned > (self._dismissed_usd6 or 0):
             is_replaced = self._dismissed_usd6 is not None
@@ -432,7 +446,8 @@ class Life:
 
     def _defaults(self, when: str, now: int) -> list[bool]:
         """Return whether each loan is in default. `now` is the time of the newest block."""
-        facilities, loans = self._offered.facilities, self._model.loans
+        facilities = self._offered.facilities
+        loans = self._model.loans
         answers = self._offered.chain.read(*((loan, "isInDefault", ()) for loan in facilities))
         figures = {
             f"default of loan {number}": (int(answer), int(loan.is_in_default(now)))
@@ -446,8 +461,11 @@ class Life:
     ) -> MonthResult:
         """Compare the contracts with the model, and return the month's result. `streamed` is the
         total that each holder should have earned before this payday."""
-        offered, model, now = self._offered, self._model, self._now
-        waterfall, plan = self._platform.waterfall, self._plan
+        offered = self._offered
+        model = self._model
+        now = self._now
+        waterfall = self._platform.waterfall
+        plan = self._plan
         state, (_, assigned, _), *incomes = offered.chain.read(
             (waterfall, "state", (self._cluster,)),
             (waterfall, "tranches", (self._cluster,)),
@@ -470,7 +488,9 @@ class Life:
                 income_so_far,
                 streamed[number],
             )
-        interest, service, behind = [], 0, 0
+        interest = []
+        service = 0
+        behind = 0
         for number, (loan, facility) in enumerate(
             zip(model.loans, offered.facilities, strict=True)
         ):
@@ -516,7 +536,14 @@ class Life:
             ),
             is_default=is_default,
         )
-        self._before = _Totals(operator, tuple(assigned), reserve, holders, costs, tuple(interest))
+        self._before = _Totals(
+            operator=operator,
+            assigned=tuple(assigned),
+            reserve=reserve,
+            holders=holders,
+            costs=costs,
+            interest=tuple(interest),
+        )
         return result
 
     def _compare_outlook(self) -> None:
@@ -535,7 +562,8 @@ class Life:
                 break
 
     def _count_votes(self, vote: HolderVote) -> VoteResult:
-        (in_favour, against), expected = vote.counted(), vote.expected
+        in_favour, against = vote.counted()
+        expected = vote.expected
         figures = {
             "the vote for": (in_favour, expected.shares_for * USD),
             "the vote against": (against, expected.shares_against * USD),
@@ -546,8 +574,11 @@ class Life:
     def _count_dollars(self) -> None:
         """Check the final balances of wallets and contracts, and the loans' debts, against the
         model."""
-        offered, model, platform = self._offered, self._model, self._platform
-        earned, bid = model.operator_earned, self._plan.bid_usd6
+        offered = self._offered
+        model = self._model
+        platform = self._platform
+        earned = model.operator_earned
+        bid = self._plan.bid_usd6
         first = earned if self._dismissed_usd6 is None else self._dismissed_usd6
         kept = model.reserve + model.undistributed + model.operator - earned
         has_bid = bool(self._floors) and bid >= self._floors[-1]

@@ -138,7 +138,8 @@ def _cash(axes: Any, outcome: LifeOutcome) -> None:
     unit, name = _scale(
         max(sum((month.operator, *month.lenders, month.reserve, month.holders)) for month in months)
     )
-    numbers, bottom = _months(axes, outcome), [0.0] * len(months)
+    numbers = _months(axes, outcome)
+    bottom = [0.0] * len(months)
     for label, colour, values in (
         ("operator", MUTED, [month.operator for month in months]),
         ("lenders", BLUE, [sum(month.lenders) for month in months]),
@@ -154,7 +155,8 @@ def _cash(axes: Any, outcome: LifeOutcome) -> None:
 
 
 def _debt(axes: Any, outcome: LifeOutcome) -> None:
-    months, numbers = outcome.months, _months(axes, outcome)
+    months = outcome.months
+    numbers = _months(axes, outcome)
     unit, name = _scale(max((sum(month.debts) for month in months), default=0))
     axes.set_title(f"Debt after each month, {name}")
     if not outcome.lenders:
@@ -195,7 +197,8 @@ def _coverage(axes: Any, outcome: LifeOutcome) -> None:
 
 def _share(axes: Any, outcome: LifeOutcome) -> None:
     """Draw a share's cumulative income, with its price as a line for comparison."""
-    plan, numbers = outcome.plan, _months(axes, outcome)
+    plan = outcome.plan
+    numbers = _months(axes, outcome)
     earned = [
         usd6 / plan.shares / USD for usd6 in accumulate(month.holders for month in outcome.months)
     ]

@@ -63,7 +63,9 @@ NEW_OPERATOR: Final = Account(39, "new operator")
 _WEIGHTS: Final = (40, 25, 20, 10, 5)
 """Each investor's part of the offering, in per cent."""
 
-OPEN_DAYS, DELIVERY_DAYS, LATEST_DAYS = 30, 60, 100
+OPEN_DAYS = 30
+DELIVERY_DAYS = 60
+LATEST_DAYS = 100
 """The offering is open for OPEN_DAYS. The GPUs arrive DELIVERY_DAYS after it closes. The delivery
 deadline is LATEST_DAYS after it closes."""
 
@@ -151,7 +153,8 @@ async def _offer(
     actors: Actors, chain: QuietChain, plan: LifePlan, offered_at: int
 ) -> OfferedCluster:
     """Open the offering, and admit all the investors, lenders, bidders and the buyer."""
-    platform, cluster_id = actors.platform, ClusterId(1)
+    platform = actors.platform
+    cluster_id = ClusterId(1)
     cluster = _cluster(plan, closes_at=offered_at + OPEN_DAYS * DAY)
     await local_offering.offer(actors, cluster_id, cluster, SPONSOR)
     vehicle = await vehicle_of(platform, cluster_id)
@@ -201,13 +204,22 @@ def _cluster(plan: LifePlan, closes_at: int) -> ClusterFile:
         for loan in plan.facilities
     )
     offering = OfferingPlan(sale, charter, loans, plan.price_usd6)
-    return ClusterFile("Scenario", "RACKS", None, plan.shares * SHARE, spec, None, offering)
+    return ClusterFile(
+        name="Scenario",
+        symbol="RACKS",
+        issuer=None,
+        authorised_shares=plan.shares * SHARE,
+        spec=spec,
+        gpus=None,
+        offering=offering,
+    )
 
 
 def refinancing_ceiling_usd6(plan: LifePlan) -> int:
     """Return the most that the senior loan can owe at its refinancing: principal plus interest."""
     assert plan.refinancing is not None
-    loan, seconds = plan.loans[0], plan.refinancing.month * MONTH_SECONDS
+    loan = plan.loans[0]
+    seconds = plan.refinancing.month * MONTH_SECONDS
     interest = -(-loan.principal_usd6 * loan.rate_bps * seconds // (BPS * YEAR_SECONDS))
     return min(loan.principal_usd6 + interest, MAX_PRINCIPAL_USD6)
 
@@ -240,7 +252,8 @@ def _spec(plan: LifePlan) -> dict[str, bytes | int]:
 
 def _funding(offered: OfferedCluster) -> list[PlannedCall]:
     """Plan the calls that give each payer its dollars, and let the right contract spend them."""
-    plan, platform = offered.plan, offered.platform
+    plan = offered.plan
+    platform = offered.platform
     loans = zip(LENDERS, plan.facilities, offered.facilities, strict=False)
     bids = [(BUYER, plan.bid_usd6), *zip(RIVALS, plan.rival_bids_usd6, strict=False)]
     needs = [
@@ -252,7 +265,8 @@ def _funding(offered: OfferedCluster) -> list[PlannedCall]:
         (CUSTOMER, 10**18, platform.waterfall),
         *((bidder, bid, offered.auction) for bidder, bid in bids),
     ]
-    coin, calls = platform.contract("TestUsd"), []
+    coin = platform.contract("TestUsd")
+    calls = []
     for account, amount, payee in needs:
         if amount:
             calls.append(call(DEPLOYER.address, coin, "mint", account.address, amount))
@@ -262,7 +276,8 @@ def _funding(offered: OfferedCluster) -> list[PlannedCall]:
 
 def sell_shares(offered: OfferedCluster) -> None:
     """Subscribe for the shares, allot them, and pay the supplier's advance."""
-    chain, cluster = offered.chain, offered.cluster_id
+    chain = offered.chain
+    cluster = offered.cluster_id
     shares = {investor.account.address: investor.shares for investor in offered.investors}
     subscriptions = [
         call(wallet, offered.offering, "subscribe", cluster, wallet, count)
@@ -277,7 +292,8 @@ def sell_shares(offered: OfferedCluster) -> None:
 
 def install(offered: OfferedCluster) -> int:
     """Register the GPUs, go live and open the loans. Return the time when measuring starts."""
-    chain, live_at = offered.chain, offered.live_at
+    chain = offered.chain
+    live_at = offered.live_at
     spec = _spec(offered.plan) | {"gpuSetRoot": _DOCUMENT}
     schedule = call(TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // HOUR, spec)
     chain.at(live_at - _NOTICE_DAYS * DAY, [schedule])

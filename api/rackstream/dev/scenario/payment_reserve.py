@@ -68,7 +68,9 @@ def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, L
 
 def _life(plan: LifePlan, days: int) -> ReserveResult:
     target = monthly_need_usd6(plan) * days * DAY // MONTH_SECONDS
-    shortest, defaults, holders = (0, 0), 0, 0
+    shortest = (0, 0)
+    defaults = 0
+    holders = 0
     for month, (payday, model) in enumerate(projected(plan, target)):
         if month:
             short = model.short_usd6(model.hours * HOUR)

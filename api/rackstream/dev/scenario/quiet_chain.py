@@ -126,11 +126,29 @@ def quiet_chain(folder: Path, genesis_time: int) -> Iterator[QuietChain]:
         empty_port, folder / "anvil.json", folder / "empty.log", genesis_time=genesis_time
     )
     command = [
-        "anvil", "--silent", "--host", HOST, "--port", str(port),
-        "--fork-url", empty.url, "--no-storage-caching", "--prune-history", "--order", "fifo",
-        "--accounts", "40", "--mnemonic", MNEMONIC, "--hardfork", "cancun",
-        "--gas-limit", str(20 * _GAS_LIMIT), "--block-base-fee-per-gas", "0",
-    ]  # fmt: skip
+        "anvil",
+        "--silent",
+        "--host",
+        HOST,
+        "--port",
+        str(port),
+        "--fork-url",
+        empty.url,
+        "--no-storage-caching",
+        "--prune-history",
+        "--order",
+        "fifo",
+        "--accounts",
+        "40",
+        "--mnemonic",
+        MNEMONIC,
+        "--hardfork",
+        "cancun",
+        "--gas-limit",
+        str(20 * _GAS_LIMIT),
+        "--block-base-fee-per-gas",
+        "0",
+    ]
     answers = partial(is_answering, port)
     used = Program("anvil", command, service_environment(), folder / "anvil.log", answers)
     with ExitStack() as started:

@@ -47,7 +47,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
         workspace = Workspace(output.resolve() / label)
         outcome = live(plan, workspace, console)
     reserves = reserve_results(plan) if _has_comparable_reserves(outcome) else ()
-    chart, figures = workspace.output / "chart.png", workspace.output / "figures.json"
+    chart = workspace.output / "chart.png"
+    figures = workspace.output / "figures.json"
     draw_outcome(outcome, chart)
     figures.write_text(json.dumps(as_json(outcome, reserves), indent=2, ensure_ascii=False) + "\n")
     print_summary(outcome, reserves, {"chart": chart, "figures": figures}, console)

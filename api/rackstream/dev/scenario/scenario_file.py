@@ -66,11 +66,28 @@ _MAX_BYTES: Final = 100_000
 
 _KEYS: Final = {
     "": (
-        "name", "months", "gpus", "shares", "loans", "rent", "outage", "refinancing", "refusedSale",
+        "name",
+        "months",
+        "gpus",
+        "shares",
+        "loans",
+        "rent",
+        "outage",
+        "refinancing",
+        "refusedSale",
     ),
     "gpus": (
-        "count", "price", "powerWatts", "idleWatts", "pue", "energyPerKwh", "otherCostPerHour",
-        "reservePercent", "reserveTarget", "resalePrice", "rivalBids",
+        "count",
+        "price",
+        "powerWatts",
+        "idleWatts",
+        "pue",
+        "energyPerKwh",
+        "otherCostPerHour",
+        "reservePercent",
+        "reserveTarget",
+        "resalePrice",
+        "rivalBids",
     ),
     "shares": ("count", "price", "onOrderPercent", "returnedPercent"),
     "loans": ("principal", "ratePercent", "payments"),
@@ -79,12 +96,13 @@ _KEYS: Final = {
     "refinancing": ("month", "ratePercent", "payments"),
     "refusedSale": ("month",),
     "rent.perGpuHour": ("fromMonth", "price"),
-}  # fmt: skip
+}
 
 
 class _Table:
     def __init__(self, name: str, value: object) -> None:
-        self._name, self._fields = name, as_table(value, name or "file")
+        self._name = name
+        self._fields = as_table(value, name or "file")
         check_keys(self._fields, _KEYS[name.partition("[")[0]], name or "the scenario")
 
     def _take(self, field: str, default: object = None) -> tuple[str, Any]:
@@ -146,9 +164,13 @@ def read_plan(path: Path) -> LifePlan:
 def parse_plan(document: Mapping[str, object]) -> LifePlan:
     """Build a scenario from the parsed content of its file. Raises InvalidInput."""
     top = _Table("", document)
-    gpus, shares, rent = top.table("gpus"), top.table("shares"), top.table("rent")
-    loans, prices = top.tables("loans", []), rent.tables("perGpuHour")
-    outage, new_loan = top.optional_table("outage"), top.optional_table("refinancing")
+    gpus = top.table("gpus")
+    shares = top.table("shares")
+    rent = top.table("rent")
+    loans = top.tables("loans", [])
+    prices = rent.tables("perGpuHour")
+    outage = top.optional_table("outage")
+    new_loan = top.optional_table("refinancing")
     sale = top.optional_table("refusedSale")
     return LifePlan(
         name=top.text("name"),

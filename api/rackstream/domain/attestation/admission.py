@@ -121,9 +121,12 @@ def judge(
     `certified` holds the chips whose certificates were verified earlier, by `chain_digest`. For
     these chips only the report's signature is checked, which saves two of three signature checks.
     """
-    nonce, verdicts, new = proof.nonce(domain), [], {}
+    nonce = proof.nonce(domain)
+    verdicts = []
+    new = {}
     for name, evidence in proof.reports:
-        pdi, refusal = split_name(name).pdi or "", ""
+        pdi = split_name(name).pdi or ""
+        refusal = ""
         try:
             if not pdi:
                 raise ReportRefused("its name in the manifest has no PDI")

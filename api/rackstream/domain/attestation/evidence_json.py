@@ -39,7 +39,8 @@ def entries_of(document: object) -> list[object]:
 
 def parse_entry(entry: object) -> Evidence:
     """Decode one chip's report and certificates. Raises ReportRefused."""
-    report, chain = _field(entry, "evidence"), _field(entry, "certificate")
+    report = _field(entry, "evidence")
+    chain = _field(entry, "certificate")
     try:
         return Evidence(report, tuple(b64decode(body) for body in _PEM.findall(chain)))
     except ValueError:

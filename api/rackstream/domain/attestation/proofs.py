@@ -125,13 +125,16 @@ class Proof:
         """Raise TooFewChallenges unless over a third of the reporters signed a challenge. If the
         hour has several `reporter_sets`, it is enough that one set meets this threshold. Invalid
         challenges are ignored, so that one lying reporter cannot spoil every proof."""
-        digest, signers = challenge(domain, self.epoch).digest, set[Address]()
+        digest = challenge(domain, self.epoch).digest
+        signers = set[Address]()
         for signature in self.challenges:
             with suppress(BadSignature):
                 signers.add(recover(digest, signature))
-        found, needed = 0, 1
+        found = 0
+        needed = 1
         for reporters in reporter_sets:
-            found, needed = len(signers.intersection(reporters)), challenges_needed(len(reporters))
+            found = len(signers.intersection(reporters))
+            needed = challenges_needed(len(reporters))
             if found >= needed:
                 return
         raise TooFewChallenges(
@@ -183,15 +186,15 @@ def parse_proof(body: bytes) -> Proof:
     listed = _list(document, "certificates", MAX_REPORTS * _MAX_CHAIN)
     certificates = [_base64(text, "certificates") for text in listed]
     return Proof(
-        ClusterId(parse_uint(document.get("clusterId"), "clusterId", UINT32_MAX)),
-        parse_address(document.get("agent"), "agent"),
-        Epoch(parse_uint(document.get("epoch"), "epoch", UINT32_MAX)),
-        [
+        cluster_id=ClusterId(parse_uint(document.get("clusterId"), "clusterId", UINT32_MAX)),
+        agent=parse_address(document.get("agent"), "agent"),
+        epoch=Epoch(parse_uint(document.get("epoch"), "epoch", UINT32_MAX)),
+        challenges=[
             Signature(parse_hex(text, "challenges", SIGNATURE_BYTES))
             for text in _list(document, "challenges", _MAX_CHALLENGES)
         ],
-        [_report(entry, certificates) for entry in entries],
-        parse_hex(document.get("signature"), "signature", SIGNATURE_BYTES),
+        reports=[_report(entry, certificates) for entry in entries],
+        signature=parse_hex(document.get("signature"), "signature", SIGNATURE_BYTES),
     )
 
 

@@ -128,8 +128,10 @@ def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
             value=signed_nonce.hex(),
             limit=nonce.hex(),
         )
-    signed, signature = report[:-SIGNATURE_BYTES], report[-SIGNATURE_BYTES:]
-    r, s = int.from_bytes(signature[:48]), int.from_bytes(signature[48:])
+    signed = report[:-SIGNATURE_BYTES]
+    signature = report[-SIGNATURE_BYTES:]
+    r = int.from_bytes(signature[:48])
+    s = int.from_bytes(signature[48:])
     try:
         public_key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP384R1(), key)
         public_key.verify(encode_dss_signature(r, s), signed, ec.ECDSA(SHA384()))

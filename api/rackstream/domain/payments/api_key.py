@@ -54,7 +54,8 @@ class ApiKey:
         # The decoder skips invalid characters and ignores the last two bits.
         if _encoded(content) != text:
             raise BadApiKey("the API key is not base64url")
-        checked, check = content[:_CHECKED_BYTES], content[_CHECKED_BYTES:]
+        checked = content[:_CHECKED_BYTES]
+        check = content[_CHECKED_BYTES:]
         if keccak256(checked)[:_CHECK_BYTES] != check:
             raise BadApiKey("the API key was miscopied: its checksum is wrong")
         try:

@@ -67,8 +67,13 @@ class Authorization:
     def message(self, domain: Eip712Domain) -> TypedMessage:
         """Build the message that the payer signs. `domain` is the stablecoin's EIP-712 domain."""
         values = (
-            self.payer, self.to, self.value, self.valid_after, self.valid_before, bytes(self.nonce),
-        )  # fmt: skip
+            self.payer,
+            self.to,
+            self.value,
+            self.valid_after,
+            self.valid_before,
+            bytes(self.nonce),
+        )
         return TypedMessage(domain, "TransferWithAuthorization", AUTHORIZATION_FIELDS, values)
 
     @property

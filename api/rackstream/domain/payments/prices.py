@@ -195,19 +195,22 @@ class SignedQuote:
             raise Malformed(
                 "modelOwner", None, "an address or null, signed by `rackstream model quote`"
             )
-        model, owner = data.get("model"), data["modelOwner"]
+        model = data.get("model")
+        owner = data["modelOwner"]
         if not isinstance(model, str) or not 0 < len(model) <= MAX_MODEL_CHARS:
             raise Malformed("model", model, f"a name of at most {MAX_MODEL_CHARS} characters")
         return cls(
             Quote(
-                ClusterId(parse_uint(data.get("clusterId"), "clusterId", UINT32_MAX)),
-                model,
-                Price(price("inputFloor"), price("outputFloor")),
-                Price(price("inputCeiling"), price("outputCeiling")),
-                parse_uint(data.get("validFrom"), "validFrom", 2**40 - 1),
-                parse_uint(data.get("validUntil"), "validUntil", 2**40 - 1),
-                None if owner in (None, _NOBODY) else parse_address(owner, "modelOwner"),
-                None if data.get("cachedInput") is None else price("cachedInput"),
+                cluster_id=ClusterId(parse_uint(data.get("clusterId"), "clusterId", UINT32_MAX)),
+                model=model,
+                floor=Price(price("inputFloor"), price("outputFloor")),
+                ceiling=Price(price("inputCeiling"), price("outputCeiling")),
+                valid_from=parse_uint(data.get("validFrom"), "validFrom", 2**40 - 1),
+                valid_until=parse_uint(data.get("validUntil"), "validUntil", 2**40 - 1),
+                model_owner=None
+                if owner in (None, _NOBODY)
+                else parse_address(owner, "modelOwner"),
+                cached_input=None if data.get("cachedInput") is None else price("cachedInput"),
             ),
             parse_address(data.get("operator"), "operator"),
             Signature(parse_hex(data.get("signature"), "signature", SIGNATURE_BYTES)),

@@ -109,7 +109,8 @@ class BatchSummary:
                 value=data.get("kind"),
                 limit=str(kind),
             )
-        transaction, block = data.get("transaction"), data.get("block")
+        transaction = data.get("transaction")
+        block = data.get("block")
         is_final = data.get("isFinal")
         if not isinstance(is_final, bool):
             raise Malformed("isFinal", is_final, "true or false")

@@ -139,20 +139,20 @@ class Receipt:
         if not isinstance(model, str) or len(model) > MAX_MODEL_CHARS:
             raise Malformed("model", model, f"a name of at most {MAX_MODEL_CHARS} characters")
         return cls(
-            parse_receipt_id(data.get("id")),
-            parse_address(data.get("gateway"), "gateway"),
-            parse_address(data.get("payer"), "payer"),
-            parse_address(data.get("key"), "key"),
-            uint("promisedUsd6", MAX_USD6),
-            ClusterId(uint("clusterId", UINT32_MAX)),
-            model,
-            parse_digest(data.get("requestHash"), "requestHash"),
-            parse_digest(data.get("answerHash"), "answerHash"),
-            uint("inputTokens", UINT32_MAX),
-            uint("outputTokens", UINT32_MAX),
-            Price(uint("inputPrice", MAX_PRICE), uint("outputPrice", MAX_PRICE)),
-            uint("chargeUsd6", MAX_USD6),
-            uint("servedAt", 2**40 - 1),
+            id=parse_receipt_id(data.get("id")),
+            gateway=parse_address(data.get("gateway"), "gateway"),
+            payer=parse_address(data.get("payer"), "payer"),
+            key=parse_address(data.get("key"), "key"),
+            promised_usd6=uint("promisedUsd6", MAX_USD6),
+            cluster_id=ClusterId(uint("clusterId", UINT32_MAX)),
+            model=model,
+            request_hash=parse_digest(data.get("requestHash"), "requestHash"),
+            answer_hash=parse_digest(data.get("answerHash"), "answerHash"),
+            input_tokens=uint("inputTokens", UINT32_MAX),
+            output_tokens=uint("outputTokens", UINT32_MAX),
+            price=Price(uint("inputPrice", MAX_PRICE), uint("outputPrice", MAX_PRICE)),
+            charge_usd6=uint("chargeUsd6", MAX_USD6),
+            served_at=uint("servedAt", 2**40 - 1),
         )
 
 

@@ -63,7 +63,9 @@ class ReceiptsToken:
             content = urlsafe_b64decode(encoded + "=" * (-len(encoded) % 4))
         except ValueError:
             content = b""
-        payer, key, expiry = content[:20], content[20:40], content[40 : 40 + _TIME_BYTES]
+        payer = content[:20]
+        key = content[20:40]
+        expiry = content[40 : 40 + _TIME_BYTES]
         most = _MAX_BYTES if payer == key else _BYTES
         if not text.startswith(PREFIX) or not _BYTES <= len(content) <= most:
             raise BadApiKey(f"a token for receipts is {PREFIX} and base64url of {_BYTES} bytes")

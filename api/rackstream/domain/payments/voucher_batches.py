@@ -65,7 +65,8 @@ def unpack_vouchers(
 ) -> Sequence[PackedVoucher]:
     """Decode the vouchers that were passed to the contract's `collect` function. `domain` comes
     from `payments_domain`. Raises Malformed."""
-    vouchers, at = [], 0
+    vouchers = []
+    at = 0
 
     def read(size: int) -> bytes:
         nonlocal at
@@ -77,7 +78,8 @@ def unpack_vouchers(
 
     while at < len(batch):
         (count,) = read(1)
-        payer, cumulative = to_address(read(20)), int.from_bytes(read(7))
+        payer = to_address(read(20))
+        cumulative = int.from_bytes(read(7))
         key: Address | None = payer
         if count & _BY_CONTRACT:
             read(int.from_bytes(read(2)))

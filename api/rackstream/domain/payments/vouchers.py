@@ -218,7 +218,14 @@ class Lock:
         _check_usd6("coverUsd6", cover_usd6)
         message = lock_message(domain, payer, signer.address, gateway, cover_usd6, until)
         signature = signer.sign(message.digest)
-        return cls(payer, signer.address, gateway, cover_usd6, until, signature)
+        return cls(
+            payer=payer,
+            key=signer.address,
+            gateway=gateway,
+            cover_usd6=cover_usd6,
+            until=until,
+            signature=signature,
+        )
 
     @classmethod
     def from_payload(cls, payload: object, voucher: Voucher) -> Lock | None:
@@ -234,12 +241,12 @@ class Lock:
             return None
         fields = parse_object(fields, "lock")
         return cls(
-            voucher.payer,
-            voucher.key,
-            voucher.gateway,
-            parse_uint(fields.get("coverUsd6"), "coverUsd6", MAX_USD6),
-            parse_uint(fields.get("until"), "until", UINT64_MAX),
-            Signature(parse_hex(fields.get("signature"), "signature", SIGNATURE_BYTES)),
+            payer=voucher.payer,
+            key=voucher.key,
+            gateway=voucher.gateway,
+            cover_usd6=parse_uint(fields.get("coverUsd6"), "coverUsd6", MAX_USD6),
+            until=parse_uint(fields.get("until"), "until", UINT64_MAX),
+            signature=Signature(parse_hex(fields.get("signature"), "signature", SIGNATURE_BYTES)),
         )
 
     def payload(self) -> dict[str, Any]:
@@ -313,7 +320,8 @@ def _packed(
     payer: Address, cumulative_usd6: int, signed: bytes, allocation: Allocation, kind: int
 ) -> bytes:
     if isinstance(allocation, int):
-        count, allocated = 0, _place(allocation)
+        count = 0
+        allocated = _place(allocation)
     else:
         count = len(allocation.parts)
         if not 1 <= count <= MAX_PARTS:

@@ -118,9 +118,13 @@ class Offer:
     @property
     def _terms(self) -> tuple[object, ...]:
         return (
-            self.scheme, self.network, self.amount, self.asset, self.pay_to,
+            self.scheme,
+            self.network,
+            self.amount,
+            self.asset,
+            self.pay_to,
             self.max_timeout_seconds,
-        )  # fmt: skip
+        )
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -288,10 +292,13 @@ class PaymentResponse:
     def from_header(cls, text: str) -> PaymentResponse:
         """Parse the PAYMENT-RESPONSE header. Raises Malformed, Oversized or OutOfRange."""
         fields = decode_header(text, PAYMENT_RESPONSE_HEADER)
-        success, payer, amount = fields.get("success"), fields.get("payer"), fields.get("amount")
+        success = fields.get("success")
+        payer = fields.get("payer")
+        amount = fields.get("amount")
         if not isinstance(success, bool):
             raise Malformed("success", success, "true or false")
-        reason, message = fields.get("errorReason"), fields.get("errorMessage")
+        reason = fields.get("errorReason")
+        message = fields.get("errorMessage")
         return cls(
             success=success,
             network=_network(fields.get("network"), "network"),

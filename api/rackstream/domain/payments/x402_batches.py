@@ -78,7 +78,8 @@ class ExactBatch:
         for word in words:
             if not word & _AMOUNT:
                 continue
-            payer, amount = _payer(word), word & _AMOUNT
+            payer = _payer(word)
+            amount = word & _AMOUNT
             if amount > income.get(payer, 0):
                 raise Incoherent(
                     f"{payer} was credited {amount}, but had paid only {income.get(payer, 0)}",

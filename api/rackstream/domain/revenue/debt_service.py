@@ -72,7 +72,8 @@ class DebtService:
         """Compute the seconds overdue. The loan defaults if they exceed the grace period."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
-        low, high = 0, now
+        low = 0
+        high = now
         while high - low > 1:
             middle = (low + high) // 2
             low, high = (

@@ -67,7 +67,8 @@ class IncomeIndex:
     def _streamed(self, time: int) -> tuple[int, int]:
         """Return two values: the amount paid out between the checkpoint and `time`, and the total
         payout rate of the deposits that are fully paid out by `time`."""
-        streamed, ended = self.rate * (time - self.checkpoint), 0
+        streamed = self.rate * (time - self.checkpoint)
+        ended = 0
         for end, rate in self.rates_by_end.items():
             if end <= time:
                 streamed -= rate * (time - end)
@@ -103,10 +104,12 @@ class EarnedIncome:
 
     def change(self, index: int, units: int) -> None:
         """Accrue income up to `index`, then add `units` (negative to remove shares)."""
-        self.earned, self.index = self.until(index), index
+        self.earned = self.until(index)
+        self.index = index
         self.units += units
 
     def move_to(self, other: EarnedIncome, index: int) -> None:
         """Transfer the income earned up to `index` to `other`. The share units do not move."""
         other.earned += self.until(index)
-        self.earned, self.index = 0, index
+        self.earned = 0
+        self.index = index

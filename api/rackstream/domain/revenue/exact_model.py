@@ -104,7 +104,8 @@ class LoanModel:
 
     def book(self, now: int) -> None:
         """Divide the waterfall's payments to this loan among its lenders."""
-        amount, self.booked = self.assigned - self.booked, self.assigned
+        amount = self.assigned - self.booked
+        self.booked = self.assigned
         self._pay(amount, now)
 
     def repay(self, limit: int, now: int) -> int:
@@ -327,7 +328,8 @@ def paydays(
     """
     for month in months:
         since = model.starts_at + model.hours * HOUR
-        now, costs = since + month.hours * HOUR, model.operator_due(since)
+        now = since + month.hours * HOUR
+        costs = model.operator_due(since)
         before = model.operator, model.lenders, model.reserve, model.holders
         owing = [loan for loan in model.loans if loan.owed(since)]
         due = sum(
@@ -349,11 +351,11 @@ def paydays(
         if sweep_below_bps and coverage is not None:
             model.sweep(coverage < sweep_below_bps, now)
         yield Payday(
-            month.paid_usd6,
-            model.operator - before[0],
-            model.lenders - before[1],
-            model.reserve - before[2],
-            model.holders - before[3],
-            coverage,
-            was_default or any(loan.is_in_default(now) for loan in owing),
+            income_usd6=month.paid_usd6,
+            operator_usd6=model.operator - before[0],
+            lenders_usd6=model.lenders - before[1],
+            reserve_usd6=model.reserve - before[2],
+            holders_usd6=model.holders - before[3],
+            coverage_bps=coverage,
+            is_default=was_default or any(loan.is_in_default(now) for loan in owing),
         )

@@ -147,7 +147,8 @@ def income_days(
         day: hidden[day] + sum(hour.figures.busy_gpu_seconds for hour in metered[day])
         for day in known
     }
-    received, stated = dict.fromkeys(known, 0), set[int]()
+    received = dict.fromkeys(known, 0)
+    stated = set[int]()
     arrived: Counter[int] = Counter()
     for payment in payments:
         net_usd6 = payment.amount_usd6 - payment.fees_usd6
@@ -198,7 +199,8 @@ def _days_of(payment: Payment, first: Epoch) -> range:
     stop = payment.epoch // 24 + 1
     start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
-        start, stop = payment.period.start // 24, payment.period.stop // 24
+        start = payment.period.start // 24
+        stop = payment.period.stop // 24
     return range(max(start, first // 24), stop)
 
 

@@ -103,8 +103,11 @@ class Case:
             loan = LoanModel(service, deal.now, grace, prepaid=prepaid, is_swept=is_swept)
             model.loans.append(loan)
         *months, last = paydays(model, self._operation())
-        end, resale = deal.now + deal.hours * HOUR, self.assumed.resale_usd6 * deal.terms.gpu_count
-        operator, lenders, reserve = model.operator, model.lenders, model.reserve
+        end = deal.now + deal.hours * HOUR
+        resale = self.assumed.resale_usd6 * deal.terms.gpu_count
+        operator = model.operator
+        lenders = model.lenders
+        reserve = model.reserve
         holders = model.holders
         repaid, _, proceeds = model.wind_up(resale, end)
         # The reserve is released once the hour of the retirement is reported.
@@ -120,9 +123,11 @@ class Case:
         return [*months, closing]
 
     def _operation(self) -> list[Month]:
-        deal, busy_bps = self.deal, self.assumed.utilisation_bps
+        deal = self.deal
+        busy_bps = self.assumed.utilisation_bps
         energy_wh = max(deal.idle_wh + (deal.busy_wh - deal.idle_wh) * busy_bps // BPS, 0)
-        rent, factor = self.assumed.rent_usd6 * _ONE, _monthly(self.assumed.rent_change_bps)
+        rent = self.assumed.rent_usd6 * _ONE
+        factor = _monthly(self.assumed.rent_change_bps)
         months = []
         for start in range(0, deal.hours, MONTH_HOURS):
             hours = min(MONTH_HOURS, deal.hours - start)
@@ -191,10 +196,13 @@ def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | 
     Uses the secant method from `first`, which converges fast on nearly linear functions. Falls back
     to bisection where the function is flat or the secant leaves the interval.
     """
-    low, high, guess = -1, limit + 1, first
+    low = -1
+    high = limit + 1
+    guess = first
     before: tuple[int, int] | None = None
     while high - low > 1:
-        x, y = guess, rising(guess)
+        x = guess
+        y = rising(guess)
         low, high = (x, high) if y < 0 else (low, x)
         guess = min((low + high) // 2, 4 * max(low, first))
         if before and y != before[1]:

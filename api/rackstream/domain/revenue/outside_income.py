@@ -32,5 +32,6 @@ def pack_line(reference: str, days: range) -> bytes:
 
 def unpack_line(word: bytes) -> tuple[bytes, range] | None:
     """Decode a payment reference into (line id, days); None if it is not a statement line's."""
-    first, count = int.from_bytes(word[4:6]), int.from_bytes(word[6:8])
+    first = int.from_bytes(word[4:6])
+    count = int.from_bytes(word[6:8])
     return (word[8:], range(first, first + count)) if word[:4] == _MARK and count else None

@@ -142,10 +142,10 @@ def _hour(
         return any(relation.covers(payment) for relation in related.get(payment.payer, ()))
 
     return AuditedHour(
-        epoch,
-        None if figures is None else figures.busy_gpu_seconds,
-        None if figures is None else figures.billable_gpu_seconds,
-        total(payments),
-        total(payment for payment in payments if is_related(payment)),
-        total(payment for payment in payments if payment.payer is None),
+        epoch=epoch,
+        busy_gpu_seconds=None if figures is None else figures.busy_gpu_seconds,
+        billable_gpu_seconds=None if figures is None else figures.billable_gpu_seconds,
+        paid_usd6=total(payments),
+        related_usd6=total(payment for payment in payments if is_related(payment)),
+        unknown_usd6=total(payment for payment in payments if payment.payer is None),
     )

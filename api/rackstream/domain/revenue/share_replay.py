@@ -59,9 +59,13 @@ class IncomeAccount:
         # The index copies an account for nearly every event; `dataclasses.replace` is much slower.
         income = EarnedIncome(self.income.units, self.income.earned, self.income.index)
         return IncomeAccount(
-            self.balance, income, self.claimed_usd6, self.inherited, self.successor,
-            dict(self.pledged),
-        )  # fmt: skip
+            balance=self.balance,
+            income=income,
+            claimed_usd6=self.claimed_usd6,
+            inherited=self.inherited,
+            successor=self.successor,
+            pledged=dict(self.pledged),
+        )
 
 
 @dataclass(slots=True)
@@ -97,7 +101,8 @@ class ShareReplay:
         """Return the changes since the last call: whether the stream changed, and which accounts
         did."""
         changes = self._is_stream_changed, self._changed
-        self._is_stream_changed, self._changed = False, set()
+        self._is_stream_changed = False
+        self._changed = set()
         return changes
 
     def _changing(self, owner: Address, payee: Address | None = None) -> IncomeAccount:

@@ -125,7 +125,8 @@ class StreamAttribution:
         self._hand_on(Earner(lost), Earner(replacement))
 
     def _hand_on(self, before: Earner, after: Earner) -> None:
-        lost, replacement = self._settled(before), self._settled(after)
+        lost = self._settled(before)
+        replacement = self._settled(after)
         replacement.income += lost.income
         lost.income = NOTHING
 

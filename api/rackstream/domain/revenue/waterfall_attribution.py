@@ -139,7 +139,8 @@ class WaterfallAttribution:
         self.settle(split.final_cost_usd6)
         released = max(-split.operator_usd6, 0)
         returned = max(-split.reserve_usd6, 0)
-        set_aside, kept = max(split.operator_usd6, 0), max(split.reserve_usd6, 0)
+        set_aside = max(split.operator_usd6, 0)
+        kept = max(split.reserve_usd6, 0)
         income = self.undistributed.amount_usd6
         total = income + released + returned
         if split.total_usd6 != total:

@@ -231,7 +231,8 @@ class WaterfallReplay:
 
     def _final_cost(self, resolved: Epoch) -> Fraction:
         """Sum the cost of all epochs up to `resolved`, using the specification of each epoch."""
-        cost, until = Fraction(0), resolved + 1
+        cost = Fraction(0)
+        until = resolved + 1
         for terms in reversed(self.terms):
             start = max(terms.from_epoch, self.first_epoch)
             if start < until:

@@ -63,7 +63,8 @@ class Announcement:
     def message(self, chain_id: int, metrics_oracle: Address) -> TypedMessage:
         """Build the message to sign. The oracle's address identifies the platform."""
         domain = Eip712Domain("Rackstream Platform", "1", chain_id, metrics_oracle)
-        service, url = keccak256(self.service.encode()), keccak256(self.url.encode())
+        service = keccak256(self.service.encode())
+        url = keccak256(self.url.encode())
         values = service, self.cluster_id, url, self.number
         if self.service == "party":
             words = keccak256(self.name.encode()), keccak256(self.contact.encode())

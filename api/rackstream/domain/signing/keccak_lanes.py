@@ -61,7 +61,8 @@ def _module() -> ir.Module:
     module = ir.Module()
     table = ir.Constant(ir.ArrayType(_VECTOR, _ROUNDS), list(map(_spread, _round_constants())))
     constants = ir.GlobalVariable(module, table.type, "constants")
-    constants.initializer, constants.global_constant = table, True
+    constants.initializer = table
+    constants.global_constant = True
     kind = ir.FunctionType(ir.VoidType(), [_VECTOR.as_pointer(), _WORD])
     function = ir.Function(module, kind, "permute")
     states, vectors = function.args
@@ -104,7 +105,9 @@ def _round(code: ir.IRBuilder, lanes: Sequence[Any], constant: ir.Value) -> list
     effect = [code.xor(parity[x - 1], rotated(parity[(x + 1) % 5], 1)) for x in range(5)]
     mixed = [code.xor(lane, effect[at % 5]) for at, lane in enumerate(lanes)]
     # Rho and pi.
-    moved, x, y = {(0, 0): mixed[0]}, 1, 0
+    moved = {(0, 0): mixed[0]}
+    x = 1
+    y = 0
     for step in range(LANES - 1):
         lane = rotated(mixed[x + 5 * y], (step + 1) * (step + 2) // 2 % 64)
         x, y = y, (2 * x + 3 * y) % 5
@@ -119,7 +122,8 @@ def _round(code: ir.IRBuilder, lanes: Sequence[Any], constant: ir.Value) -> list
 
 
 def _round_constants() -> list[int]:
-    constants, register = [0] * _ROUNDS, 1
+    constants = [0] * _ROUNDS
+    register = 1
     for number in range(_ROUNDS):
         for bit in range(7):
             constants[number] |= (register & 1) << (2**bit - 1)

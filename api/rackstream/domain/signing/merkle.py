@@ -64,10 +64,12 @@ def subtrees(leaves: Iterable[Digest], depth: int) -> Iterator[tuple[list[Digest
     first_leaf = len(nodes) // 2
     for at in range(2**depth - 1, 2 ** (depth + 1) - 1):
         own: list[Digest] = []
-        start, stop = at, at + 1
+        start = at
+        stop = at + 1
         while start < len(nodes):
             own += nodes[max(start, first_leaf) : stop]
-            start, stop = 2 * start + 1, 2 * stop + 1
+            start = 2 * start + 1
+            stop = 2 * stop + 1
         yield own, _siblings(nodes, at)
 
 
@@ -99,6 +101,7 @@ def _build(ordered: list[Digest]) -> list[Digest]:
     nodes.extend(reversed(ordered))
     # `_hash_pair` is inlined for speed, because a tree is built for every incoming batch.
     for at in range(count - 2, -1, -1):
-        a, b = nodes[2 * at + 1], nodes[2 * at + 2]
+        a = nodes[2 * at + 1]
+        b = nodes[2 * at + 2]
         nodes[at] = new_keccak(a + b if a < b else b + a).digest()
     return nodes

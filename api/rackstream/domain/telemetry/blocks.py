@@ -75,7 +75,9 @@ class BatchColumns:
     @classmethod
     def of(cls, batches: Columns, samples: Columns, gpu_ids: NDArray[np.void]) -> BatchColumns:
         """Build the columns from batches and samples, in the form that `samples_of` returns."""
-        gpu, at_ms, xid = samples["gpu"], samples["at_ms"], samples["xid"]
+        gpu = samples["gpu"]
+        at_ms = samples["at_ms"]
+        xid = samples["xid"]
         ends = np.cumsum(batches["count"], dtype=np.intp)
         is_edge = np.ones(len(gpu) + 1, bool)
         is_edge[1:-1] = (np.diff(gpu) != 1) | (at_ms[1:] != at_ms[:-1]) | (xid[1:] != xid[:-1])
@@ -97,8 +99,10 @@ class BatchColumns:
         starts = np.array(batch_starts(packed), np.intp)
         headers = items_at(packed, starts, _PACKED_HEADER)
         order = np.lexsort((headers["sequence"], headers["agent"].view("S20")))
-        starts, headers = starts[order], headers.take(order)
-        counts, size = headers["count"].astype(np.intp), _PACKED_SAMPLE.itemsize
+        starts = starts[order]
+        headers = headers.take(order)
+        counts = headers["count"].astype(np.intp)
+        size = _PACKED_SAMPLE.itemsize
         offsets = _ranges(starts + _PACKED_HEADER.itemsize, counts, size)
         rows = items_at(packed, offsets, _PACKED_SAMPLE)
         gpu_ids, gpus = _numbered(np.ascontiguousarray(rows["gpu"]))
@@ -116,7 +120,8 @@ class BatchColumns:
         read = _reader(block.samples)
         headers = {name: read(_HEADER[name], len(roots)) for name in _MEASURED}
         run_counts = read("<u4", len(roots))
-        run_count, count = int(run_counts.sum()), int(headers["count"].sum())
+        run_count = int(run_counts.sum())
+        count = int(headers["count"].sum())
         runs = {name: read(kind, run_count) for name, kind in _RUN.items()}
         values = {name: read(kind, count) for name, kind in _VALUES.items()}
         halves = values["energy_mj"].view("<u4").reshape(2, count)
@@ -148,7 +153,8 @@ class BatchColumns:
 
         The result may share its arrays with this object.
         """
-        runs, values = self.runs, self.values
+        runs = self.runs
+        values = self.values
         if is_chosen is not None and not is_chosen.all():
             runs = rows_of(runs, _members(self.run_counts, is_chosen))
             values = rows_of(values, _members(self.batches["count"], is_chosen))
@@ -212,7 +218,8 @@ def _frame(columns: Iterable[NDArray[Any]]) -> bytes:
 
 def _reader(frame: bytes) -> Callable[[str, int], NDArray[Any]]:
     """Decompress a frame, and return a function that reads its columns one after another."""
-    content, at = zstandard.decompress(frame), 0
+    content = zstandard.decompress(frame)
+    at = 0
 
     def read(kind: str, length: int) -> NDArray[Any]:
         nonlocal at

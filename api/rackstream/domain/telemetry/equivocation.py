@@ -60,7 +60,17 @@ def split_signatures(
     signatures = (
         joined[at : at + SIGNATURE_BYTES] for at in range(0, len(joined), SIGNATURE_BYTES)
     )
-    return [SignedReport(set_id, epoch, round_, root, figures, Signature(it)) for it in signatures]
+    return [
+        SignedReport(
+            reporter_set_id=set_id,
+            epoch=epoch,
+            round=round_,
+            root=root,
+            figures=figures,
+            signature=Signature(it),
+        )
+        for it in signatures
+    ]
 
 
 def parse_signed_report(value: object, field: str) -> SignedReport:
@@ -75,12 +85,12 @@ def parse_signed_report(value: object, field: str) -> SignedReport:
     )
     figures = parse_list(value.get("figures"), "figures")
     return SignedReport(
-        set_id,
-        Epoch(epoch),
-        round_,
-        parse_digest(value.get("root"), "root"),
-        tuple(parse_uint(word, "figures", UINT256_MAX) for word in figures),
-        Signature(parse_hex(value.get("signature"), "signature", SIGNATURE_BYTES)),
+        reporter_set_id=set_id,
+        epoch=Epoch(epoch),
+        round=round_,
+        root=parse_digest(value.get("root"), "root"),
+        figures=tuple(parse_uint(word, "figures", UINT256_MAX) for word in figures),
+        signature=Signature(parse_hex(value.get("signature"), "signature", SIGNATURE_BYTES)),
     )
 
 

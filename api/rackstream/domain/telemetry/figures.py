@@ -168,7 +168,9 @@ def measure_gpu(
        sample is in [start, end) and both are in [fromMs, untilMs]. The first entry of `samples` has
        no predecessor, so it adds no energy.
     """
-    from_ms, until_ms, interval = gpu.from_ms, gpu.until_ms, gpu.sample_interval_ms
+    from_ms = gpu.from_ms
+    until_ms = gpu.until_ms
+    interval = gpu.sample_interval_ms
     first = max(from_ms, start_ms)
     last = min(until_ms, end_ms)
     available = busy = billable = energy = 0
@@ -187,7 +189,8 @@ def measure_gpu(
                 busy += covered * previous.busy_bps
                 billable += covered * previous.billable_bps
             if at >= start_ms and previous_at >= from_ms and at <= until_ms:
-                counter, before = sample.energy_mj, previous.energy_mj
+                counter = sample.energy_mj
+                before = previous.energy_mj
                 energy += counter - before if counter >= before else counter
         previous = sample
     if previous is not None and previous.xid not in draining_xids:

@@ -118,9 +118,11 @@ class GpuTable:
         added: list[GpuRecord] = []
         start = 0
         for shard in range(SHARDS):
-            before, now = earlier.roster.shard(shard), self.roster.shard(shard)
+            before = earlier.roster.shard(shard)
+            now = self.roster.shard(shard)
             if before.packed != now.packed:
-                old, new = set(_rows(before.packed)), set(_rows(now.packed))
+                old = set(_rows(before.packed))
+                new = set(_rows(now.packed))
                 changes = max(len(removed) + len(old - new), len(added) + len(new - old))
                 if changes > PAGE_GPUS:
                     raise Oversized("GPUs in a difference", changes, PAGE_GPUS)
@@ -145,7 +147,9 @@ class GpuTable:
 
     @classmethod
     def _from_entries(cls, ascending: Iterable[bytes]) -> GpuTable:
-        entries, rows, uuids = iter(ascending), [], []
+        entries = iter(ascending)
+        rows = []
+        uuids = []
         while page := list(islice(entries, PAGE_GPUS)):
             rows.append(b"".join(entry[:ROW_BYTES] for entry in page))
             uuids.append(_SEPARATOR.join(entry[ROW_BYTES:] for entry in page))
@@ -158,5 +162,6 @@ def _rows(packed: bytes) -> Iterator[bytes]:
 
 def _record(entry: bytes) -> GpuRecord:
     (row,) = Roster(entry[:ROW_BYTES])
-    uuid, agent = entry[ROW_BYTES:].decode(), to_address(row.agent)
+    uuid = entry[ROW_BYTES:].decode()
+    agent = to_address(row.agent)
     return GpuRecord(uuid, agent, row.from_ms, row.until_ms, row.sample_interval_ms)

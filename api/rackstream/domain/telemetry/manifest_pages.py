@@ -106,7 +106,9 @@ def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
     start = _START.match(manifest)
     if start and manifest.endswith(_END):
         with suppress(Malformed):
-            cluster_id, at, end = ClusterId(int(start[1])), start.end(), len(manifest) - len(_END)
+            cluster_id = ClusterId(int(start[1]))
+            at = start.end()
+            end = len(manifest) - len(_END)
             pages = []
             while at < end:
                 stop = manifest.find(b",\n", at, end)

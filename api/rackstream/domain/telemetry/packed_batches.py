@@ -68,17 +68,17 @@ class PackedBatch(NamedTuple):
         for sample in batch.samples:
             gpus.setdefault(sample.at_ms // EPOCH_MS, []).append(sample.gpu)
         return cls(
-            batch_id,
-            batch.cluster_id,
-            batch.agent,
-            address_bytes(batch.agent),
-            batch.sequence,
-            batch.through_ms,
-            batch.first_at_ms,
-            batch.last_at_ms,
-            len(batch.samples),
-            gpus,
-            pack_batch(signed, 0),
+            id=batch_id,
+            cluster_id=batch.cluster_id,
+            agent=batch.agent,
+            account=address_bytes(batch.agent),
+            sequence=batch.sequence,
+            through_ms=batch.through_ms,
+            first_at_ms=batch.first_at_ms,
+            last_at_ms=batch.last_at_ms,
+            sample_count=len(batch.samples),
+            gpus=gpus,
+            packed=pack_batch(signed, 0),
         )
 
     @property
@@ -108,8 +108,12 @@ def pack_batch(signed: SignedBatch, received_at_ms: int) -> bytes:
 
 
 def batch_starts(packed: bytes) -> list[int]:
-    starts, at, end = [], 0, len(packed)
-    read_count, header, sample = _COUNT.unpack_from, HEADER.size, SAMPLE.size
+    starts = []
+    at = 0
+    end = len(packed)
+    read_count = _COUNT.unpack_from
+    header = HEADER.size
+    sample = SAMPLE.size
     while at < end:
         starts.append(at)
         at += header + read_count(packed, at)[0] * sample
@@ -124,7 +128,12 @@ def unpack_batches(packed: bytes) -> Iterator[ReceivedBatch]:
         rows = packed[at + HEADER.size : at + HEADER.size + count * SAMPLE.size]
         samples = tuple(map(Sample._make, SAMPLE.iter_unpack(rows)))
         batch = SampleBatch(
-            cluster_id, to_address(agent), sequence, through_ms, EnergySource(source), samples
+            cluster_id=cluster_id,
+            agent=to_address(agent),
+            sequence=sequence,
+            through_ms=through_ms,
+            energy_source=EnergySource(source),
+            samples=samples,
         )
         yield ReceivedBatch(SignedBatch(batch, signature), root, received_at_ms)
 

@@ -117,7 +117,10 @@ class _Part(NamedTuple):
         """Build the parts. `sizes` has each node's GPU count in the row of the node's first GPU,
         and 0 in all other rows."""
         # A block usually has the GPUs of the roster, or else those of the block before.
-        known, rows, whole, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), sizes, 0
+        known = ids.tobytes()
+        rows = np.arange(len(ids), dtype=np.int32)
+        whole = sizes
+        start = 0
         row_of: dict[bytes, int] = {}
         for part in parts:
             if (listed := part.gpu_ids.tobytes()) != known:
@@ -134,8 +137,10 @@ class _Part(NamedTuple):
 
     def readings(self) -> Columns:
         """Sum each batch that covers a whole node at one time into a single sample."""
-        runs, values = self.columns.runs, self.columns.values
-        run_counts, gpus = self.columns.run_counts, runs["gpu"].astype(np.intp)
+        runs = self.columns.runs
+        values = self.columns.values
+        run_counts = self.columns.run_counts
+        gpus = runs["gpu"].astype(np.intp)
         ends = np.cumsum(runs["length"], dtype=np.intp)
         is_whole = (runs["length"] == self.whole.take(gpus)) & (runs["xid"] == 0)
         large = np.flatnonzero(values["energy_mj"] > np.uint64(_MAX_ENERGY_MJ))
@@ -144,7 +149,8 @@ class _Part(NamedTuple):
         batch = np.flatnonzero(run_counts == 1)
         run = np.cumsum(run_counts, dtype=np.intp).take(batch) - 1
         is_reading = is_whole.take(run)
-        batch, run = batch[is_reading], run[is_reading]
+        batch = batch[is_reading]
+        run = run[is_reading]
         return {
             "gpu": self.rows.take(gpus.take(run)),
             "at_ms": runs["at_ms"].take(run),
@@ -157,7 +163,8 @@ class _Part(NamedTuple):
 
     def unmerged(self, is_wanted: _Flags) -> Columns:
         """Return the individual samples of the wanted batches."""
-        samples, wanted = self.columns.samples_of(is_wanted), np.flatnonzero(is_wanted)
+        samples = self.columns.samples_of(is_wanted)
+        wanted = np.flatnonzero(is_wanted)
         batch = np.repeat(wanted + self.batches.start, self.columns.batches["count"].take(wanted))
         return samples | {"gpu": self.rows.take(samples["gpu"]), "batch": batch}
 
@@ -182,12 +189,15 @@ def _out_of_step(parts: Sequence[_Part], counts: NDArray[Any], readings: Columns
     `readings` must be sorted by node and time."""
     energy = np.concatenate([part.columns.values["energy_mj"] for part in parts]).view(np.uint8)
     starts = (np.cumsum(counts, dtype=np.intp) - counts).take(readings["batch"])
-    node, at, sizes = readings["gpu"], readings["at"], counts.take(readings["batch"])
+    node = readings["gpu"]
+    at = readings["at"]
+    sizes = counts.take(readings["batch"])
     nodes = [node[1:][(node[1:] == node[:-1]) & (at[1:] == at[:-1])]]
     for size in np.flatnonzero(np.bincount(sizes)).tolist():
         chosen = np.flatnonzero(sizes == size)
         counters = items_at(energy.data, 8 * starts.take(chosen), np.dtype(("<u8", (size,))))
         falls = np.flatnonzero(counters[1:] < counters[:-1]) // size
-        before, after = node.take(chosen.take(falls)), node.take(chosen.take(falls + 1))
+        before = node.take(chosen.take(falls))
+        after = node.take(chosen.take(falls + 1))
         nodes.append(after[after == before])
     return np.concatenate(nodes)

@@ -65,7 +65,8 @@ class Roster:
         return Roster(self.packed[self._shard_starts[shard] : self._shard_starts[shard + 1]])
 
     def gpu_ids(self, agent: bytes) -> list[bytes]:
-        packed, ids = self.packed, []
+        packed = self.packed
+        ids = []
         at = self._node_starts.get(agent, len(packed))
         while packed.startswith(agent, at):
             ids.append(packed[at + _AGENT_BYTES : at + _AGENT_BYTES + 32])
@@ -96,7 +97,8 @@ class Roster:
         left: dict[GpuId, int] = {}
         joined: dict[GpuId, int] = {}
         for shard in range(SHARDS):
-            before, now = earlier.shard(shard), self.shard(shard)
+            before = earlier.shard(shard)
+            now = self.shard(shard)
             if before.packed != now.packed:
                 old, new = ({row.gpu_id for row in rows} for rows in (before, now))
                 left.update(dict.fromkeys(old - new, shard))

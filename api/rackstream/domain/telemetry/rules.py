@@ -125,7 +125,8 @@ class RuleSchedule:
     def difference(self, other: RuleSchedule, since: Epoch) -> RuleDifference | None:
         """The first epoch from `since` on for which the schedules differ; None if there is none."""
         for epoch in sorted({since, *self._starts_after(since), *other._starts_after(since)}):
-            own, others = self.version_at(epoch), other.version_at(epoch)
+            own = self.version_at(epoch)
+            others = other.version_at(epoch)
             if own != others:
                 return RuleDifference(epoch, own, others)
         return None

@@ -46,7 +46,8 @@ class NodeTree:
     ) -> list[Digest]:
         """Build the Merkle proof from a sample to the cluster's root. `node_roots` are the roots of
         all nodes in the sample's shard. `shard_roots` are those of all shards. Raises NotFound."""
-        reading, shard = MerkleTree(self._leaves.get(sample.at_ms, ())), MerkleTree(node_roots)
+        reading = MerkleTree(self._leaves.get(sample.at_ms, ()))
+        shard = MerkleTree(node_roots)
         return [
             *reading.proof(sample_leaf(sample)),
             *self._readings.proof(reading.root),

@@ -171,7 +171,14 @@ class SampleBatch:
             Duplicated: Two samples have the same GPU and time.
         """
         ordered = tuple(sorted(map(checked_sample, samples), key=itemgetter(0, 1)))
-        return cls(cluster_id, agent, sequence, through_ms, energy_source, ordered)
+        return cls(
+            cluster_id=cluster_id,
+            agent=agent,
+            sequence=sequence,
+            through_ms=through_ms,
+            energy_source=energy_source,
+            samples=ordered,
+        )
 
     def __post_init__(self) -> None:
         if not 1 <= self.cluster_id <= UINT32_MAX:

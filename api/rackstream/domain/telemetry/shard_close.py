@@ -139,7 +139,8 @@ def _used(
 ) -> tuple[bytes, list[int]]:
     """Identify the used batches, as (sample roots, block ids). A block whose batches were all used
     is listed by its id. Every other used batch is listed by its sample root."""
-    roots, block_ids = [], []
+    roots = []
+    block_ids = []
     of_parts = np.split(is_used, np.cumsum([len(part) for part in parts[:-1]], dtype=np.intp))
     for block, part, own in zip([*blocks, None], parts, of_parts, strict=True):
         if block is not None and block.id is not None and own.all():
@@ -170,7 +171,8 @@ def _canonical(samples: Columns, ids: NDArray[np.void], origin_ms: int) -> Colum
     key = _key(samples["gpu"], samples["at"]).take(order)
     if not (key[1:] > key[:-1]).all():
         by_key = np.argsort(key, kind="stable")
-        order, key = order[by_key], key[by_key]
+        order = order[by_key]
+        key = key[by_key]
         repeats = key[1:] == key[:-1]
         rivals = np.flatnonzero(np.append(repeats, False) | np.append(False, repeats))
         leaves = _leaves(samples, order[rivals], ids, origin_ms).view("S32")
@@ -210,8 +212,10 @@ def _measure(
     draining_xids: Collection[int],
 ) -> tuple[list[Measured], _Integers]:
     """Sum the figures for each five-minute period, and the available time of each GPU."""
-    gpu, at = samples["gpu"].astype(np.intp), samples["at"]
-    since, until = _relative(table["from"], origin_ms), _relative(table["until"], origin_ms)
+    gpu = samples["gpu"].astype(np.intp)
+    at = samples["at"]
+    since = _relative(table["from"], origin_ms)
+    until = _relative(table["until"], origin_ms)
     first = np.maximum(since, LOOKBACK_MS)
     has_next = gpu[1:] == gpu[:-1]
     gap = np.diff(at)
@@ -228,20 +232,26 @@ def _measure(
     # Index 0 is the time before the epoch, the last one the time after it.
     size = PERIODS + 2
     available, busy, billable = np.zeros((3, size), np.int64)
-    busy_bps, billable_bps = samples["busy_bps"], samples["billable_bps"]
+    busy_bps = samples["busy_bps"]
+    billable_bps = samples["billable_bps"]
     gpus = np.bincount(stand_ins).take(gpu)
     while len(start):
         period = start // PERIOD_MS
         stop = np.minimum(end, (period + 1) * PERIOD_MS)
-        covered, index = (stop - start).astype(np.int64), period.astype(np.intp)
+        covered = (stop - start).astype(np.int64)
+        index = period.astype(np.intp)
         available += _sums(index, covered * gpus, size)
         busy += _sums(index, covered * busy_bps, size)
         billable += _sums(index, covered * billable_bps, size)
         rest = np.flatnonzero(stop < end)
-        start, end, gpus = stop[rest], end[rest], gpus[rest]
-        busy_bps, billable_bps = busy_bps[rest], billable_bps[rest]
+        start = stop[rest]
+        end = end[rest]
+        gpus = gpus[rest]
+        busy_bps = busy_bps[rest]
+        billable_bps = billable_bps[rest]
 
-    before, counter = samples["energy_mj"][:-1], samples["energy_mj"][1:]
+    before = samples["energy_mj"][:-1]
+    counter = samples["energy_mj"][1:]
     used = counter - before
     np.copyto(used, counter, where=counter < before)
     used *= has_next & (at[:-1] >= since.take(gpu[1:])) & (at[1:] <= until_of[1:])
@@ -272,7 +282,8 @@ def _node_roots(
     agents = table["agent"]
     node_of = np.cumsum(np.append(False, agents[1:] != agents[:-1]))
     reading = _key(node_of.take(samples["gpu"]), samples["at"])
-    batch, counts = samples["batch"], batches["count"]
+    batch = samples["batch"]
+    counts = batches["count"]
 
     # A batch equals a reading if all its samples count and the reading has exactly these samples.
     reading_of = np.full(len(counts), -1)

@@ -61,7 +61,8 @@ def _selected(
 ) -> bytes:
     from rackstream.domain.telemetry.shard_close import columns_of, selector
 
-    is_selected, packed = selector(selection), []
+    is_selected = selector(selection)
+    packed = []
     for part in columns_of(stored):
         chosen = is_selected(part.batches)
         packed.append(

@@ -89,17 +89,23 @@ def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
     found = _SAMPLE.findall(listed)
     if len(found) > MAX_BATCH_SAMPLES or b",".join([text[0] for text in found]) != listed:
         return None
-    at_text, previous = found[0][2], b""
+    at_text = found[0][2]
+    previous = b""
     at_ms = int(at_text)
     samples: list[Any] = []
     for _, gpu, at, busy, billable, energy, xid in found:
-        busy, billable = int(busy), int(billable)
+        busy = int(busy)
+        billable = int(billable)
         if at != at_text or gpu <= previous or not billable <= busy <= BPS:
             return None
         samples.append((unhexlify(gpu), at_ms, busy, billable, int(energy), int(xid)))
         previous = gpu
-    cluster_id, sequence, through_ms = ClusterId(int(cluster)), int(number), int(through)
-    account, signature, source = unhexlify(agent[2:]), unhexlify(signed), _SOURCES[label]
+    cluster_id = ClusterId(int(cluster))
+    sequence = int(number)
+    through_ms = int(through)
+    account = unhexlify(agent[2:])
+    signature = unhexlify(signed)
+    source = _SOURCES[label]
     root = merkle_root(sample_leaves(samples))
     batch_id = batch_digest(domain, cluster_id, account, sequence, through_ms, source, root)
     try:
@@ -110,7 +116,15 @@ def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
         return None
     header = len(samples), cluster_id, account, sequence, through_ms, 0, source, root, signature
     return PackedBatch(
-        batch_id, cluster_id, signer, account, sequence, through_ms, at_ms, at_ms, len(samples),
-        {at_ms // EPOCH_MS: [sample[0] for sample in samples]},
-        HEADER.pack(*header) + b"".join(starmap(SAMPLE.pack, samples)),
-    )  # fmt: skip
+        id=batch_id,
+        cluster_id=cluster_id,
+        agent=signer,
+        account=account,
+        sequence=sequence,
+        through_ms=through_ms,
+        first_at_ms=at_ms,
+        last_at_ms=at_ms,
+        sample_count=len(samples),
+        gpus={at_ms // EPOCH_MS: [sample[0] for sample in samples]},
+        packed=HEADER.pack(*header) + b"".join(starmap(SAMPLE.pack, samples)),
+    )

@@ -127,7 +127,8 @@ class ClusterFile:
             price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares
             deal = new_deal(spec, self.authorised_shares)
             return forecast_outlook(deal, price_usd6, self.forecast)
-        sale, loans = self.offering.sale, self.offering.loans
+        sale = self.offering.sale
+        loans = self.offering.loans
         sold = sale.soft_cap, sale.hard_cap
         return offered_outlook(spec, sale.price_usd6, sold, loans, self.forecast)
 
@@ -154,8 +155,10 @@ def spec_warnings(spec: Mapping[str, bytes | int]) -> Iterator[str]:
     """Yield a warning for each implausible value in a cluster's specification."""
     for name, term in SPEC_TERMS.items():
         yield from term.warnings(int(spec[name]))
-    paid, target = int(spec["pricePaidUsd6"]), int(spec["reserveTargetUsd6"])
-    each, (low, high) = paid // int(spec["gpuCount"]), _USUAL_USD6_PER_GPU
+    paid = int(spec["pricePaidUsd6"])
+    target = int(spec["reserveTargetUsd6"])
+    each = paid // int(spec["gpuCount"])
+    low, high = _USUAL_USD6_PER_GPU
     if not low <= each <= high:
         yield (
             f"pricePaid is {price(paid)}, or {price(each)} a GPU; usual is {price(low)} to"
@@ -202,7 +205,8 @@ def parse(
     check = problems.check
     given = check(as_table, document.get("spec", {}), "spec") or {}
     _check_keys(document, given, problems)
-    name, symbol = check(text_in, document, "name"), check(text_in, document, "symbol")
+    name = check(text_in, document, "name")
+    symbol = check(text_in, document, "symbol")
     issuer = check(parse_address, document.get("issuer") or None, "issuer")
     authorised = check(_authorised_shares, document)
     gpus = None if document.get("gpuManifest") is None else check(_gpus, document, folder)
@@ -219,7 +223,15 @@ def parse(
     if problems or not (name and symbol and authorised and forecast):
         return None
     return ClusterFile(
-        name, symbol, issuer, authorised, spec, gpus, offering, forecast, available_only
+        name=name,
+        symbol=symbol,
+        issuer=issuer,
+        authorised_shares=authorised,
+        spec=spec,
+        gpus=gpus,
+        offering=offering,
+        forecast=forecast,
+        pay_available_only=available_only,
     )
 
 

@@ -77,7 +77,8 @@ def write_template(gpu: str, count: int, offering: bool) -> None:
     if gpu_models.find_gpu_model(gpu) is None:
         known = ", ".join(gpu_models.KNOWN_NAMES)
         click.echo(f"warning: the figures for {gpu} are guesses. Known models: {known}", err=True)
-    model, manifest = gpu_models.gpu_model_or_guess(gpu), None
+    model = gpu_models.gpu_model_or_guess(gpu)
+    manifest = None
     if Path("gpus.json").exists():
         manifest = "gpus.json"
         count = len(GpuSet.from_json(read_json(Path(manifest), MAX_MANIFEST_BYTES)))
@@ -136,7 +137,8 @@ async def register(
         raise click.UsageError("--reporter needs gpuManifest in the cluster's file")
     if reporter is not None and file.gpus is not None:
         held_chips.require_free(reporter, file.gpus)
-    platform, who = run.platform, issuer or file.issuer or run.address
+    platform = run.platform
+    who = issuer or file.issuer or run.address
     sent = await run.send(lambda: plans.register(platform, run.address, file, who))
     cluster_id = await find_registered(platform, file, who)
     assert cluster_id is not None

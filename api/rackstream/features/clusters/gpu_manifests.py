@@ -103,7 +103,8 @@ def is_submitted(url: str, cluster_id: int) -> bool:
 def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
     """Download a cluster's GPU manifest for an epoch from a reporter. Raises PeerUnavailable."""
     gpus: list[GpuRecord] = []
-    page, pages = 0, 1
+    page = 0
+    pages = 1
     with httpx.Client(verify=tls_context()) as client:
         while page < pages:
             path = f"/v1/clusters/{cluster_id}/gpus?epoch={epoch}&page={page}"

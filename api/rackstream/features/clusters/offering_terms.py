@@ -107,7 +107,8 @@ class SaleTerms:
         _require("deliverBy", self.deliver_by, earliest, now + MAX_DELIVERY_SECONDS, utc)
 
     def describe(self) -> Iterator[str]:
-        max_usd6, min_usd6 = self.hard_cap * self.price_usd6, self.soft_cap * self.price_usd6
+        max_usd6 = self.hard_cap * self.price_usd6
+        min_usd6 = self.soft_cap * self.price_usd6
         yield (
             f"up to {self.hard_cap:,} shares at {price(self.price_usd6)},"
             f" together {price(max_usd6)}"
@@ -273,7 +274,9 @@ def parse(
 ) -> OfferingPlan | None:
     """Parse the sections `offering` and `loans`; None if there are problems. `spec` has the valid
     fields of the cluster's specification."""
-    hardware_usd6, sale, charter = spec.get("pricePaidUsd6"), None, None
+    hardware_usd6 = spec.get("pricePaidUsd6")
+    sale = None
+    charter = None
     if (given := _table("offering", offering, _KEYS, problems)) is not None:
         sale = _sale(given, hardware_usd6, authorised_shares, folder, problems)
         charter = _charter(given, spec, problems)

@@ -146,7 +146,8 @@ class Outlook:
 
     @property
     def premise(self) -> str:
-        assumed, resale = self.assumed, self.assumed.resale_usd6
+        assumed = self.assumed
+        resale = self.assumed.resale_usd6
         return (
             f"At {price(assumed.price_usd6)} a share, with {PERCENT.show(assumed.utilisation_bps)}"
             f" of the GPU-hours sold at {price(assumed.rent_usd6)} today, for"
@@ -164,7 +165,8 @@ class Outlook:
     def results(self) -> Iterator[str]:
         """Describe each case in one sentence."""
         for case in self.cases:
-            payback, default = case.payback_month, case.default_month
+            payback = case.payback_month
+            default = case.default_month
             yield (
                 f"{name_of(case)}: {dollars(case.back_usd6(STAKE_USD6), decimals=0)} back,"
                 f" {return_of(case)} a year,"
@@ -242,7 +244,8 @@ def offered_outlook(
     loans = [loan for loan in loans if not loan.is_spare]
     equity = spec.price_paid_usd6 - sum(loan.principal_usd6 for loan in loans)
     shares = min(max(-(-equity // price_usd6), sold[0]), sold[1])
-    gap, debts = spec.price_paid_usd6 - shares * price_usd6, []
+    gap = spec.price_paid_usd6 - shares * price_usd6
+    debts = []
     notes = [f"It assumes that {shares:,} shares are sold."]
     for loan in loans:
         if (lent := min(gap, loan.principal_usd6)) > 0:

@@ -83,7 +83,8 @@ async def register(
         return Plan.of(creation, terms=terms, later=last)
     await verification.verify(platform, deployments.path_of(directory, platform.chain_id))
     deployed = platform.contract(SHARE, share.address)
-    name, symbol = await deployed.read("name"), await deployed.read("symbol")
+    name = await deployed.read("name")
+    symbol = await deployed.read("symbol")
     if (name, symbol) != (cluster.name, cluster.symbol):
         raise Conflict(
             f"the share of cluster {cluster_id} is already deployed as “{name}” ({symbol}), which"
@@ -250,7 +251,8 @@ async def schedule_spec(platform: Platform, sender: Address, change: Change) -> 
     """Plan to schedule a specification change that `spec_changes.prepare` has built."""
     if change.is_scheduled or not change.fields:
         return Plan()
-    text, arguments = "Schedule this change.", (change.from_epoch, change.after)
+    text = "Schedule this change."
+    arguments = (change.from_epoch, change.after)
     if vehicle := await find_vehicle(platform, change.cluster_id):
         step = vehicle.step("scheduleSpec", *arguments, text=text)
     else:

@@ -93,7 +93,8 @@ def clusters_answer(
 
 
 def cluster_answer(block: Block, reading: ClusterReading) -> ClusterAnswer:
-    registered, reports = reading.registered, reading.reports
+    registered = reading.registered
+    reports = reading.reports
     return ClusterAnswer.from_record(
         _listed(ClusterPage(reading, block.time)),
         block=block,
@@ -109,7 +110,9 @@ def cluster_answer(block: Block, reading: ClusterReading) -> ClusterAnswer:
 
 
 def _listed(page: ClusterPage) -> ListedCluster:
-    reading, share, paid = page.reading, page.reading.share, page.paid
+    reading = page.reading
+    share = page.reading.share
+    paid = page.paid
     measured = reading.reports.meters
     contracted = measured.contracted_gpu_seconds if page.measured_until else 0
 

@@ -59,7 +59,8 @@ class Change:
         for field in set(self.fields) - {"gpuSetRoot", "documentsRoot"}:
             if field not in ceilings:
                 return False
-            before, after = int(self.before[field]), int(self.after[field])
+            before = int(self.before[field])
+            after = int(self.after[field])
             if after > max(ceilings[field], before) or (field == "gpuCount" and after < before):
                 return False
         return True
@@ -133,7 +134,8 @@ async def prepare(
     """
     known = await scheduled(platform, cluster_id)
     if known:
-        before, first = known.before, known.from_epoch
+        before = known.before
+        first = known.from_epoch
     else:
         before = await spec_at(platform, cluster_id, UINT32_MAX)
         # The GPUs' root does not affect the notice period.
@@ -153,7 +155,8 @@ async def prepare(
                     f" {utc(epoch_start(first))} on: repeat the command then",
                     value=cluster_id,
                 )
-            earlier, gpus = gpus, _replace(gpus, due, first, bytes(before["gpuSetRoot"]))
+            earlier = gpus
+            gpus = _replace(gpus, due, first, bytes(before["gpuSetRoot"]))
         fields = {"gpuSetRoot": bytes(gpus.root), "gpuCount": len(gpus), **fields}
     after = {**before, **fields}
     model = bytes(after["gpuModel"]).rstrip(b"\0").decode(errors="replace")
@@ -167,7 +170,15 @@ async def prepare(
         )
     if after == before and not may_be_present:
         raise Incoherent(f"cluster {cluster_id} has this specification already", value=cluster_id)
-    return Change(cluster_id, first, before, after, known is not None, gpus, earlier)
+    return Change(
+        cluster_id=cluster_id,
+        from_epoch=first,
+        before=before,
+        after=after,
+        is_scheduled=known is not None,
+        gpus=gpus,
+        earlier_gpus=earlier,
+    )
 
 
 def _replace(

@@ -39,14 +39,16 @@ class SpecTasks(TaskFinder):
             backlog = await self._backlog(cluster_id, block)
             if len(backlog) <= SPECS_A_STEP:
                 continue
-            epoch, text = backlog[SPECS_A_STEP - 1], f"Book the past costs of cluster {cluster_id}."
+            epoch = backlog[SPECS_A_STEP - 1]
+            text = f"Book the past costs of cluster {cluster_id}."
             step = self.platform.waterfall.step("advanceCosts", cluster_id, epoch, text=text)
             if await self.context.simulate(step) is not None:
                 tasks.append(Task(f"advance-costs/{cluster_id}/{epoch}", step))
         return tasks
 
     async def _watch_backlogs(self, block: Block) -> None:
-        platform, warnings = self.platform, []
+        platform = self.platform
+        warnings = []
         if self._applied is None:
             start = platform.block_of("Waterfall")
             self._applied = FollowedEvents(platform.waterfall, ["SpecApplied"], start)
@@ -74,7 +76,8 @@ class SpecTasks(TaskFinder):
         return []
 
     async def _starts(self, cluster_id: int, after: int, block: Block) -> list[int]:
-        starts, epoch = [], int(epoch_at(block.time))
+        starts = []
+        epoch = int(epoch_at(block.time))
         while (
             start := await self.platform.registry.read("specEpochAt", cluster_id, epoch)
         ) > after:
@@ -83,7 +86,8 @@ class SpecTasks(TaskFinder):
         return starts[::-1]
 
     async def due(self) -> list[Task]:
-        waterfall, tasks = self.platform.waterfall, []
+        waterfall = self.platform.waterfall
+        tasks = []
         for cluster_id in await self.context.clusters():
             step = apply_spec_step(self.platform, cluster_id)
             if await self.context.simulate(step) is None:

@@ -22,7 +22,8 @@ def cluster_lines(
 ) -> list[str]:
     """Generate the TOML lines for a cluster's share, specification and forecast. If `section` is
     set, they go into a table of that name. Without a `manifest`, they include `gpuCount`."""
-    prefix, dollars = f"{section}." if section else "", model.dollars * count
+    prefix = f"{section}." if section else ""
+    dollars = model.dollars * count
     rent_usd6 = model.rent_cents * 10_000
     return [
         *([f"[{section}]"] if section else []),

@@ -37,7 +37,8 @@ class Unit:
         """Convert a value to the contract's unit. Raises Malformed if that would need rounding."""
         match = _NUMBER_AND_UNIT.fullmatch(str(value).strip())
         assert match is not None
-        number, spelling = match[1].strip(), "".join(match[2].lower().split())
+        number = match[1].strip()
+        spelling = "".join(match[2].lower().split())
         size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
         is_money = self.show(0).startswith("$")
         if size is None or not number or ("$" in number and not is_money):
@@ -106,7 +107,8 @@ class Term:
         if self.key in table:
             if self.field != self.key and self.field in table:
                 raise Incoherent(f"{self.key} and {self.field} are the same term: keep {self.key}")
-            value, show = self.unit.parse(table[self.key], self.key), self.unit.show
+            value = self.unit.parse(table[self.key], self.key)
+            show = self.unit.show
             if not minimum <= value <= maximum:
                 raise Incoherent(
                     f"{self.key} is {show(value)}, must be {show(minimum)} to {show(maximum)}",

@@ -59,8 +59,10 @@ async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> 
     from rackstream.features.leases import descriptions, plans, schemas
     from rackstream.features.leases.reader.book import read_book
 
-    book, now = await read_book(run.platform), await run.platform.now()
-    offers, leases = [], []
+    book = await read_book(run.platform)
+    now = await run.platform.now()
+    offers = []
+    leases = []
     lines: list[str] = []
     for posted in book.open_offers(now):
         is_for_lessee = lessee is None or posted.offer.taker in (ZERO_ADDRESS, lessee)
@@ -90,7 +92,9 @@ async def view(run: Run, lease_id: int) -> None:
 
     platform = run.platform
     platform.get(Leases)
-    cache, block, now = LeaseCache(platform), await platform.client.block(), await platform.now()
+    cache = LeaseCache(platform)
+    block = await platform.client.block()
+    now = await platform.now()
     book = await cache.leases(block)
     found = book.lease(lease_id)
     answer = schemas.lease_answer(
@@ -206,7 +210,8 @@ async def rent(
     if key is not None:
         plan = replace(plan, later=[f"Publish the SSH key {key.fingerprint}."])
     (rented,) = (await run.send(plan, again=again)).events(platform.get(Leases), "Rented")
-    lease_id, paid = rented.fields["leaseId"], gpus * hours * rented.fields["priceUsd6PerGpuHour"]
+    lease_id = rented.fields["leaseId"]
+    paid = gpus * hours * rented.fields["priceUsd6PerGpuHour"]
     run.say(f"paid {price(paid)} for lease {lease_id}", leaseId=lease_id, paidUsd6=paid)
     if key is not None:
         await run.send(await plans.plan_key(platform, run.address, lease_id, key))
@@ -289,7 +294,9 @@ async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bo
 
     if bool(reporter) == overdue:
         raise click.UsageError("give either --reporter for each reporter, or --overdue")
-    platform, sender, contract = run.platform, run.address, run.platform.get(Leases)
+    platform = run.platform
+    sender = run.address
+    contract = run.platform.get(Leases)
     before = (await read_book(platform)).lease(lease_id)
     if overdue:
         await run.send(await plans.plan_overdue_settlement(platform, sender, lease_id))

@@ -59,7 +59,8 @@ def summary_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]
     yield f"  holder     {lease.holder}"
     first = max(now, lease.from_epoch)
     if lease.covers(first):
-        placed, following = _placed(book, lease, first), Epoch(first + 1)
+        placed = _placed(book, lease, first)
+        following = Epoch(first + 1)
         yield f"  placed     {placed}"
         if lease.covers(following) and lease.placement_in(following) != lease.placement_in(first):
             yield f"             from {hour_text(following)}: {_placed(book, lease, following)}"

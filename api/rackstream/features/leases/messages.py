@@ -23,11 +23,13 @@ def describe_outcome(event: DecodedEvent) -> str:
     fields = event.fields
     lease = f"Lease {fields['leaseId']}"
     if event.name == "Rented":
-        gpus, start = counted(fields["gpus"], "GPU"), hour_text(fields["fromEpoch"])
+        gpus = counted(fields["gpus"], "GPU")
+        start = hour_text(fields["fromEpoch"])
         return f"{lease} is yours: {gpus} from {start}."
     if event.name == "KeySet":
         return f"{lease} has your SSH key. Its page names the host once the GPUs are assigned."
-    end, refund = hour_text(fields["untilEpoch"]), price(fields["refundUsd6"])
+    end = hour_text(fields["untilEpoch"])
+    refund = price(fields["refundUsd6"])
     return f"{lease} ends at {end}. Its refund is {refund}."
 
 

@@ -54,7 +54,8 @@ async def plan_offer(
     expires_at: int | None = None,
 ) -> Plan:
     """Plan to offer GPUs for rent. By default the offer starts next hour and expires in a day."""
-    book, now = await read_book(platform), await platform.now()
+    book = await read_book(platform)
+    now = await platform.now()
     await platform.cluster(cluster_id)
     if not 0 < price_usd6 <= UINT32_MAX:
         raise Malformed("--price", price(price_usd6), "more than 0 and at most $4,294")
@@ -110,9 +111,11 @@ async def plan_rental(
     terms_hash: bytes | None = None,
 ) -> Plan:
     """Plan to rent GPUs and pay in advance. If given, `terms_hash` must match the offer's."""
-    book, now = await read_book(platform), await platform.now()
+    book = await read_book(platform)
+    now = await platform.now()
     posted = book.offer(offer_id)
-    offer, contract = posted.offer, platform.get(Leases)
+    offer = posted.offer
+    contract = platform.get(Leases)
     if terms_hash not in (None, offer.terms_hash):
         raise LeaseRefused(
             f"the file of {option('terms')} is not the document that the offer names"
@@ -214,7 +217,8 @@ async def plan_settlement(
 ) -> Plan:
     """Plan to settle some or all of a lease's final hours. This needs the reporters' signed
     statement of the lease's downtime. Raises NoStatement if they do not agree on one."""
-    lease, contract = (await read_book(platform)).lease(lease_id), platform.get(Leases)
+    lease = (await read_book(platform)).lease(lease_id)
+    contract = platform.get(Leases)
     until = min((await platform.oracle.reading(lease.cluster_id)).epoch + 1, lease.until_epoch)
     if until <= lease.settled_until_epoch:
         return Plan(note=f"Lease {lease_id} has no unsettled hour that is final.")
@@ -256,7 +260,8 @@ def _require_within_offer(
     posted: PostedLeaseOffer, gpus: int, hours: range, lessee: Address, now: int
 ) -> None:
     """Raise LeaseRefused unless the offer's terms allow this lease at the Unix time `now`."""
-    offer, first = posted.offer, posted.first_epoch(now)
+    offer = posted.offer
+    first = posted.first_epoch(now)
     if not posted.gpus_left:
         raise LeaseRefused("the offer is rented out or cancelled")
     if not posted.is_open(now):

@@ -74,7 +74,8 @@ class LeaseTasks(TaskFinder):
         return StatementCollector(self._http, self._reporter_urls, domain)
 
     async def search(self, block: Block) -> list[Task]:
-        book, now = await self._reader.book(block.number), epoch_at(block.time)
+        book = await self._reader.book(block.number)
+        now = epoch_at(block.time)
         tasks = list(self._refunds(book, now))
         warnings: list[str] = []
         for cluster_id in sorted({lease.cluster_id for lease in book.leases.values()}):

@@ -56,7 +56,8 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
     """Show a cluster's loans, and the proposed contract calls that are waiting for consent."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    number, now = parse_id(cluster_id), reading.block.time
+    number = parse_id(cluster_id)
+    now = reading.block.time
     found = await site.get(LoanCache).loans(reading, number)
     if found is None:
         raise HTTPException(404)
@@ -92,10 +93,13 @@ async def get_refinance(
     request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str = ""
 ) -> Response:
     """Build the transaction that proposes refinancing. The new loan has equal instalments."""
-    platform, cluster_id = site_of(request).platform, parse_clusters(clusters)[0]
+    platform = site_of(request).platform
+    cluster_id = parse_clusters(clusters)[0]
     with typed():
-        number, rate_bps = parse_whole(rank, "The loan"), parse_rate(rate)
-        count, day_count = parse_whole(periods, "The periods"), parse_whole(days, "The days", "day")
+        number = parse_whole(rank, "The loan")
+        rate_bps = parse_rate(rate)
+        count = parse_whole(periods, "The periods")
+        day_count = parse_whole(days, "The days", "day")
     if not (1 <= count <= 120 and 1 <= day_count <= 729):
         raise TransactionRefused("A loan has 1 to 120 periods, and 1 to 729 days to lend.")
     call = await borrowing.refinancing(
@@ -129,7 +133,8 @@ async def get_consent(request: Request, clusters: str, call: str, answer: str) -
 async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1") -> Response:
     """Build the transaction that lends to a cluster, or the token approval that must precede it."""
     with typed():
-        usd6, number = parse_dollars(dollars, "The amount"), parse_whole(rank, "The loan")
+        usd6 = parse_dollars(dollars, "The amount")
+        number = parse_whole(rank, "The loan")
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
 
 

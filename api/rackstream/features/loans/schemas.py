@@ -154,7 +154,8 @@ def _loans(reading: LoansReading, block: Block) -> list[ClusterLoan]:
 
 
 def _loan(page: LoanPage, warnings: list[str]) -> ClusterLoan:
-    reading, state = page.reading, page.reading.state
+    reading = page.reading
+    state = page.reading.state
     return ClusterLoan.from_record(
         reading,
         state.terms,

@@ -56,7 +56,8 @@ def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
         yield from describe_terms(rank, loan, now)
         yield from (f"  {warning}" for warning in loan_warnings(reading, rank))
         if loan.state.lent_usd6:
-            paid, debt = loan.assigned_usd6 + loan.state.repaid_usd6, loan.debt_usd6
+            paid = loan.assigned_usd6 + loan.state.repaid_usd6
+            debt = loan.debt_usd6
             yield f"  paid {dollars(paid)}, still owed {dollars(debt)}; {describe_status(loan)}"
             yield _schedule_table(f"Schedule of loan {rank}", loan.service)
         elif now < loan.state.starts_at:
@@ -67,13 +68,15 @@ def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
 def _coverage_table(reading: LoansReading) -> Table:
     table = table_of(f"Debt of cluster {reading.cluster_id}", "figure", "computed from")
     numbers(table, "value")
-    debt, value = reading.financing.debt_usd6, reading.value_usd6
+    debt = reading.financing.debt_usd6
+    value = reading.value_usd6
     ltv = "–" if reading.loan_to_value_bps is None else percent(reading.loan_to_value_bps, BPS)
     table.add_row("LTV", f"{dollars(debt)} ÷ {dollars(value)}", ltv)
     if (coverage := reading.coverage) is None:
         table.add_row("DSCR", "known a day after the first repayment period began", "–")
     else:
-        earned, due = dollars(coverage.earned_usd6), dollars(coverage.due_usd6)
+        earned = dollars(coverage.earned_usd6)
+        due = dollars(coverage.due_usd6)
         source = f"{earned} ÷ {due} since {utc(coverage.since)}"
         table.add_row("DSCR", source, multiple(coverage.ratio_bps))
     return table

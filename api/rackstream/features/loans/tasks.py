@@ -44,7 +44,8 @@ class LoanTasks(TaskFinder):
         return await for_each_offering(self.context, self._find_due)
 
     async def _find_due(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
-        tasks, now = [], (await self.platform.client.block()).time
+        tasks = []
+        now = (await self.platform.client.block()).time
         for address in await vehicle.facilities():
             loan = Facility(self.platform.client, address)
             state = await loan.loan()
@@ -102,7 +103,8 @@ class LoanWatch(TaskFinder):
         )
 
     async def search(self, block: Block) -> list[Task]:
-        registry, found = self.platform.registry, []
+        registry = self.platform.registry
+        found = []
         for number in range(1, await registry.cluster_count(block=block.number) + 1):
             status = (await registry.cluster(number, block=block.number)).status
             if status in (ClusterStatus.PROPOSED, ClusterStatus.RETIRED):
@@ -129,7 +131,8 @@ class LoanWatch(TaskFinder):
         for call in calls:
             if call.ready_at is not None and call.ready_at > now:
                 self._notices.labels(cluster_id, call.id.hex()[:16]).set(call.ready_at)
-                title, until = describe_call(call.data).title, utc(call.ready_at)
+                title = describe_call(call.data).title
+                until = utc(call.ready_at)
                 found.append(f"cluster {cluster_id}: notice until {until}: {title}")
         if (payee := pending_payee(calls)) is not None:
             self._payee_changes.labels(cluster_id).set(1)
@@ -140,7 +143,8 @@ class LoanWatch(TaskFinder):
         return found
 
     def _warn_loans(self, reading: LoansReading) -> list[str]:
-        found, cluster_id = [], reading.cluster_id
+        found = []
+        cluster_id = reading.cluster_id
         for loan in reading.loans:
             self._late.labels(cluster_id, loan.address).set(loan.late_seconds)
             if reading.old_risks and loan.address in reading.old_risks.lost_agents:
@@ -150,7 +154,8 @@ class LoanWatch(TaskFinder):
                     f" {loan.state.terms.agent}"
                 )
             if loan.late_seconds >= LATE_SECONDS:
-                days, state = loan.late_days, ", in default" if loan.is_in_default else ""
+                days = loan.late_days
+                state = ", in default" if loan.is_in_default else ""
                 found.append(
                     f"cluster {cluster_id}: loan {loan.address} is {days} days late{state}"
                 )

@@ -17,7 +17,8 @@ class IncomeChecker:
     """Checks a cluster's income against the work its GPUs did. Raises Unavailable or ChainError."""
 
     def __init__(self, offerings: OfferingCache, leases: LeaseCache) -> None:
-        self._offerings, self._leases = offerings, leases
+        self._offerings = offerings
+        self._leases = leases
 
     @cached(READINGS_KEPT)
     async def check(self, payers: Payers, cluster_id: int) -> IncomeCheck:

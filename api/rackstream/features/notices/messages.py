@@ -73,7 +73,8 @@ def warn_bonds(cluster_id: ClusterId, bonds: Bonds) -> Iterator[Notice]:
 
 def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
     """Yield notices if a cluster is retired or suspended, or its figures are stale or disputed."""
-    status, reports = cluster.registered.status, cluster.reports
+    status = cluster.registered.status
+    reports = cluster.reports
     action = _see(cluster.id, "See the cluster", "", "cluster view")
     if status is ClusterStatus.RETIRED:
         text = "This cluster is retired: it earns nothing more, and its shares are not traded."
@@ -97,7 +98,8 @@ def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
 def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
     if check.is_warning:
         action = _see(cluster_id, "See who pays", "#payers", "cluster view")
-        text, key = describe_check(check), "" if check.result is Result.LOW else check.result
+        text = describe_check(check)
+        key = "" if check.result is Result.LOW else check.result
         yield Notice(Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key)
 
 
@@ -155,12 +157,14 @@ def warn_scheduled_spec(cluster: ClusterReading, spec: ClusterSpec, at: int) -> 
 
 
 def reserve_draw_notice(event: DecodedEvent, at: int) -> Notice:
-    fields, cluster_id = event.fields, event.fields["clusterId"]
+    fields = event.fields
+    cluster_id = event.fields["clusterId"]
     text = (
         f"On {utc(at)} the trustee paid {dollars(fields['amountUsd6'])} from the reserve for new"
         f" hardware to {fields['payee']}, and income fills the reserve again before holders get it."
     )
-    action, key = _see(cluster_id, "See the reserve", "#spec", "cluster view"), fields["totalUsd6"]
+    action = _see(cluster_id, "See the reserve", "#spec", "cluster view")
+    key = fields["totalUsd6"]
     return Notice(Kind.RESERVE_DRAW, INFO, cluster_id, text, action, since=at, key=key)
 
 
@@ -248,9 +252,11 @@ def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
     """Yield notices about open proposals, and about changes that holders must object to in time."""
     cluster_id = votes.seat.cluster_id
     for proposal in votes.proposals:
-        key, page = short_id(proposal.id), f"/votes#proposal{proposal.hex_id[2:18]}"
+        key = short_id(proposal.id)
+        page = f"/votes#proposal{proposal.hex_id[2:18]}"
         titles = "; ".join(decision.title for decision in proposal.decisions)
-        begins, ends = proposal.snapshot_at, proposal.ends_at
+        begins = proposal.snapshot_at
+        ends = proposal.ends_at
         if proposal.state is ProposalState.PENDING:
             text = f"Only shares that are delegated by {utc(begins)} can vote on: {titles}."
             action = _see(cluster_id, "Delegate", page, "vote delegate")
@@ -262,14 +268,17 @@ def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
             action = _see(cluster_id, "See the proposal, and vote", page, "vote list")
             yield Notice(Kind.VOTE, WARNING, cluster_id, text, action, deadline=ends, key=key)
     for due in votes.due_objections(now):
-        key, deadline = due.call.id.hex()[:16], due.lapses_at or due.call.ready_at
+        key = due.call.id.hex()[:16]
+        deadline = due.lapses_at or due.call.ready_at
         page = f"/votes#{'objection' if due.lapses_at else 'call'}{key}"
-        text, action = describe_objection(due), _see(cluster_id, "Object", page, "vote list")
+        text = describe_objection(due)
+        action = _see(cluster_id, "Object", page, "vote list")
         yield Notice(Kind.OBJECTION, ALERT, cluster_id, text, action, deadline=deadline, key=key)
 
 
 def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
-    stage, floor = sale.stage(now), sale.floor_usd6
+    stage = sale.stage(now)
+    floor = sale.floor_usd6
     action = _see(cluster.id, "See the bids", "/auction", "auction view")
     if stage is Stage.FAILED or (stage is Stage.NONE and sale.number and floor):
         lowest = f"is {dollars(floor)}" if stage is Stage.NONE else "is a quarter lower"
@@ -303,14 +312,16 @@ def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
     if sale.lot is None or rank is None:
         return
-    usd6, cluster_id = sale.bids[rank].amount_usd6, sale.cluster_id
+    usd6 = sale.bids[rank].amount_usd6
+    cluster_id = sale.cluster_id
     action = _see(cluster_id, "See the bids", "/auction", "auction view")
     key = f"{sale.number}-{usd6}"
     if rank == 0:
         text = f"The auction holds your {dollars(usd6)} until it ends, or somebody bids more."
         yield Notice(Kind.LEADING_BID, INFO, cluster_id, text, action, key=key)
     elif sale.stage(now) is Stage.BIDDING:
-        ends, since = sale.lot.ends_at, sale.bids[rank - 1].at
+        ends = sale.lot.ends_at
+        since = sale.bids[rank - 1].at
         text = f"Your bid of {dollars(usd6)} no longer leads: you can bid again until {utc(ends)}."
         yield Notice(
             Kind.OUTBID, WARNING, cluster_id, text, action, deadline=ends, since=since, key=key

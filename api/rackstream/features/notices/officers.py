@@ -84,7 +84,8 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
     """Yield a single notice for all open forced transfers, since one vote cancels them all."""
     if not orders:
         return
-    at, last = orders[0].executable_at, orders[-1].order_id
+    at = orders[0].executable_at
+    last = orders[-1].order_id
     text = (
         f"Legal orders can move {shares(sum(order.amount for order in orders))} shares by force"
         f" from {utc(at)} on, unless the holders cancel them by a vote, which takes up to 12 days."
@@ -103,7 +104,8 @@ def recovery_notice(order: Order) -> Notice:
         f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."
     )
     command = f"rackstream legal-order execute {order.order_id}"
-    action, cluster_id = Action("Execute it", _GLOSSARY, command), ClusterId(order.cluster_id)
+    action = Action("Execute it", _GLOSSARY, command)
+    cluster_id = ClusterId(order.cluster_id)
     return Notice(
         Kind.RECOVERY,
         WARNING,

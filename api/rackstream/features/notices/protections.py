@@ -47,13 +47,17 @@ class Protection:
 
 def assess_gpus(assurance: Assurance) -> Protection:
     if assurance.level is Level.DECLARED:
-        title, text = "GPUs only declared", "Nothing proves that they exist."
+        title = "GPUs only declared"
+        text = "Nothing proves that they exist."
     elif assurance.level is Level.PROMISED:
-        title, text = "GPUs not attested yet", "Their chips have not had to sign so far."
+        title = "GPUs not attested yet"
+        text = "Their chips have not had to sign so far."
     elif assurance.is_simulated:
-        title, text = "GPU proof is simulated", "This test chain accepts simulated chips."
+        title = "GPU proof is simulated"
+        text = "This test chain accepts simulated chips."
     elif assurance.ends_at:
-        title, text = "GPU proof will end", f"The chips sign only until {utc(assurance.ends_at)}."
+        title = "GPU proof will end"
+        text = f"The chips sign only until {utc(assurance.ends_at)}."
     else:
         return Protection("gpus", Standing.PROTECTED, "GPUs attested", "The chips sign every hour.")
     return Protection("gpus", Standing.CAUTION, title, text)
@@ -106,7 +110,8 @@ def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool)
     elif loans and loans.loans and not loans.financing.lent_usd6:
         title = "Lenders may be paid first"
     elif has_tranches and not loans:
-        title, text = "Lenders are paid first", "Their terms are unknown."
+        title = "Lenders are paid first"
+        text = "Their terms are unknown."
     else:
         text = "Only running costs and the reserve come first."
         return Protection("rank", Standing.PROTECTED, "No loan is paid first", text)
@@ -118,16 +123,17 @@ def assess_exit(
 ) -> Protection:
     """Assess whether investors can sell or withdraw. `lock_ups` has the lock-ups' end times."""
     if party == "lenders":
-        title, text = "No early withdrawal", "Income repays you over the loan’s whole term."
+        title = "No early withdrawal"
+        text = "Income repays you over the loan’s whole term."
     elif lock_ups:
-        title, text = (
-            "Shares are locked",
-            f"Some investors cannot sell before {utc(max(lock_ups))}.",
-        )
+        title = "Shares are locked"
+        text = f"Some investors cannot sell before {utc(max(lock_ups))}."
     elif awaits_gpus:
-        title, text = "Shares are locked", "They cannot be sold before the GPUs are accepted."
+        title = "Shares are locked"
+        text = "They cannot be sold before the GPUs are accepted."
     elif offering is None:
-        title, text = "The issuer can block sales", "It can shut out buyers after 7 days’ notice."
+        title = "The issuer can block sales"
+        text = "It can shut out buyers after 7 days’ notice."
     else:
         text = "You can sell whenever you find a buyer."
         return Protection("exit", Standing.PROTECTED, "No lock-up", text)

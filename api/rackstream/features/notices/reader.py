@@ -105,7 +105,8 @@ class NoticeReader:
     ) -> list[str]:
         """Return the lines to show before somebody invests in these clusters: each cluster's
         notices and, if `party` is given, the protections that this kind of investor has."""
-        reading, terms = await newest_block(self._platform), list[str]()
+        reading = await newest_block(self._platform)
+        terms = list[str]()
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             if buyer is not None:
                 orders = await self._officers.against_buyer(reading.block, cluster_id, buyer)
@@ -140,7 +141,8 @@ class NoticeReader:
         if offering and lock_ups and (offering.awaits_gpus or not is_live):
             # Until the GPUs are accepted, a provisional lock-up hides the agreed ones.
             sheet = await self.offerings.term_sheet(reading.block, offering)
-            awaits_gpus, lock_ups = True, list(sheet.locked_until.values())
+            awaits_gpus = True
+            lock_ups = list(sheet.locked_until.values())
         found = [
             protections.assess_gpus(cluster.assurance),
             protections.assess_rights(offering, party),
@@ -159,7 +161,8 @@ class NoticeReader:
 
     async def read(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
         """List the cluster's notices, the most urgent first."""
-        block, cluster_id = reading.block, reading.known(cluster_id)
+        block = reading.block
+        cluster_id = reading.known(cluster_id)
         parts = _Parts(cluster_id)
         cluster, offering, change, operation = await asyncio.gather(
             reading.cluster(cluster_id),
@@ -229,7 +232,8 @@ class NoticeReader:
         offering: OfferingReading,
         parts: _Parts,
     ) -> list[Notice]:
-        block, vehicle = reading.block, offering.totals.vehicle
+        block = reading.block
+        vehicle = offering.totals.vehicle
         loans, calls, votes, sale, issuer, replaced_at = await asyncio.gather(
             parts.read("loans", self.loans.read_loans(block, cluster.id)),
             parts.read("changes", self.loans.read_calls(block, cluster.id)),
@@ -276,7 +280,8 @@ class NoticeReader:
     @cached(BLOCKS_KEPT)
     async def _replacements(self, block: Block) -> dict[int, int]:
         """Find the clusters whose issuer will be replaced, each with the earliest possible time."""
-        platform, found = self._platform, {}
+        platform = self._platform
+        found = {}
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):
             # The schedule is 0 once the operation is executed, cancelled or expired.

@@ -50,9 +50,11 @@ async def list_offerings(run: Run) -> None:
     from rackstream.features.offerings.schemas import offerings_answer
     from rackstream.features.offerings.tables import offerings_table
 
-    chain, now = await newest_block(run.platform), await run.platform.now()
+    chain = await newest_block(run.platform)
+    now = await run.platform.now()
     reader = OfferingReader(run.platform)
-    offered, pages = await reader.offered(chain.block.number), []
+    offered = await reader.offered(chain.block.number)
+    pages = []
     for cluster_id in offered:
         try:
             if found := await reader.read(cluster_id, NEXT_BLOCK):
@@ -82,7 +84,8 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
     from rackstream.features.offerings.schemas import offering_answer
     from rackstream.features.offerings.tables import facts_table, money_table
 
-    found, chain = await read_offering(run.platform, cluster_id), await newest_block(run.platform)
+    found = await read_offering(run.platform, cluster_id)
+    chain = await newest_block(run.platform)
     page = OfferingPage(found, await cluster_page(chain, cluster_id), await run.platform.now())
     if prospectus is not None:
         require_prospectus(prospectus, found)
@@ -140,7 +143,8 @@ async def subscribe(
     terms = [heading, *map(str, await read_terms(platform, found)), *plan.terms]
     sent = await run.send(replace(plan, terms=list(dict.fromkeys(terms))), again=again)
     for event in sent.events(platform.contract("Offering"), "SharesSubscribed"):
-        count, who = event.fields["shares"], event.fields["investor"]
+        count = event.fields["shares"]
+        who = event.fields["investor"]
         paid = count * found.terms.price_usd6
         text = f"{price(paid)} paid for {counted(count, 'share')} of {who}"
         run.say(text, investor=who, shares=count, paidUsd6=paid)
@@ -234,7 +238,8 @@ async def create(
     )
     offered = await creation.find_offered(run.platform, cluster, sponsor)
     assert offered is not None
-    cluster_id, vehicle = offered.cluster_id, offered.vehicle.address
+    cluster_id = offered.cluster_id
+    vehicle = offered.vehicle.address
     run.say(f"cluster {cluster_id}: Vehicle {vehicle}", clusterId=cluster_id, vehicle=vehicle)
     if not sent:
         run.say("nothing was left to do")
@@ -302,9 +307,12 @@ async def allot(run: Run, cluster_id: int) -> None:
     from rackstream.features.shares.contract import HoldingRefusal
 
     sent = await run.send(await plans.allot(run.platform, run.address, cluster_id))
-    contract, issued, refused = plans.offering_of(run.platform, cluster_id), [], []
+    contract = plans.offering_of(run.platform, cluster_id)
+    issued = []
+    refused = []
     for event in sent.events(contract, "SharesAllotted", "AllotmentRefused"):
-        fields, investor = event.fields, event.fields["investor"]
+        fields = event.fields
+        investor = event.fields["investor"]
         if event.name == "SharesAllotted":
             issued.append({"investor": investor, "shares": fields["shares"]})
             run.say(f"{counted(fields['shares'], 'share')} issued to {investor}")
@@ -335,7 +343,8 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     from rackstream.features.offerings.reader.terms import read_offering
     from rackstream.features.offerings.reader.vehicles import vehicle_of
 
-    platform, paid = run.platform, 0
+    platform = run.platform
+    paid = 0
     arguments = platform, run.address, cluster_id
     test = await plans.evaluate_test(*arguments, pay_old_payee=pay_old_payee)
     tested = await run.send(test)
@@ -348,7 +357,8 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
     if found.releasable_usd6 or not (test.steps or test.note):
         sent = await run.send(await plans.pay_supplier(*arguments, pay_old_payee=pay_old_payee))
         paid = sent.events(platform.contract("Offering"), "MoneyReleased")[0].fields["amountUsd6"]
-    accepted, planned = found.totals.accepted_gpus, found.totals.planned_gpus
+    accepted = found.totals.accepted_gpus
+    planned = found.totals.planned_gpus
     run.say(f"accepted: {accepted:,} of {planned:,} GPUs", acceptedGpus=accepted)
     run.say(f"{price(paid)} paid to {found.terms.payee}", paidUsd6=paid, payee=found.terms.payee)
 

@@ -159,7 +159,8 @@ async def finalize(
 
     Raises Conflict if the file describes another cluster.
     """
-    wanted, vehicle = _offering_in(cluster), await vehicle_of(platform, cluster_id)
+    wanted = _offering_in(cluster)
+    vehicle = await vehicle_of(platform, cluster_id)
     if await vehicle.read("clusterId"):
         return Plan(note="nothing sent: the terms were fixed before")
     await _require_same_cluster(platform, cluster_id, cluster)
@@ -170,7 +171,8 @@ async def finalize(
     terms = [heading, *_describe(platform, cluster, release, is_available_only)]
     text = "Fix these terms for good."
     structs = (wanted.charter.as_struct(), wanted.sale.as_struct())
-    preparation, deployer = [], deployer or sender
+    preparation = []
+    deployer = deployer or sender
     if _has_governor(release):
         naming = "Name the governor and the rule for the operator’s cost."
         creation = _governor_creation(platform, release, vehicle.address, cluster_id)
@@ -386,7 +388,8 @@ async def _require_terms(
     platform: Platform, offered: Offered, wanted: OfferingPlan, available_only: bool
 ) -> None:
     """Raise Conflict if the sponsor fixed other terms than the file's, or used other code."""
-    cluster_id, vehicle = offered.cluster_id, offered.vehicle
+    cluster_id = offered.cluster_id
+    vehicle = offered.vehicle
     await require_genuine_governance(platform, vehicle, cluster_id)
     sale = await platform.get(Offering).read("termsOf", cluster_id)
     different = [

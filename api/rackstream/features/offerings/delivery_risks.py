@@ -30,7 +30,8 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
     the shares. Applies only to Vehicles before release 0.4.0."""
     if offering is None or offering.has_vote or not offering.awaits_gpus:
         return []
-    terms, planned = offering.terms, offering.totals.planned_gpus
+    terms = offering.terms
+    planned = offering.totals.planned_gpus
     missing = planned - offering.totals.accepted_gpus
     refund_usd6 = terms.price_usd6 * (BPS - terms.on_order_bps) * missing // (BPS * planned)
     text = (

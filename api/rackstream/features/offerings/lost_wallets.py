@@ -33,7 +33,8 @@ async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> 
     not lost, or if it has been frozen as a lost wallet before."""
     if await platform.identity.read("canSend", account, block=NEXT_BLOCK):
         return None
-    share, enforcement = await platform.share(cluster_id), platform.contract("Enforcement")
+    share = await platform.share(cluster_id)
+    enforcement = platform.contract("Enforcement")
     while successor := await share.successor_of(account, block=NEXT_BLOCK):
         account = successor
     try:

@@ -95,7 +95,8 @@ class OfferingPage:
 
     @property
     def explanation(self) -> str:
-        terms, totals = self.reading.terms, self.reading.totals
+        terms = self.reading.terms
+        totals = self.reading.totals
         state = self.reading.state
         if state is OfferingState.OPEN:
             if not self.is_open:
@@ -143,7 +144,8 @@ class OfferingPage:
 
     @property
     def acceptance(self) -> str:
-        totals, ends_with = self.reading.totals, self.reading.test_ends_with
+        totals = self.reading.totals
+        ends_with = self.reading.test_ends_with
         accepted = (
             f"{totals.accepted_gpus:,} of {totals.planned_gpus:,} GPUs have passed their test."
         )
@@ -214,7 +216,8 @@ def describe_outcome(platform: Platform, investor: Address, logs: Sequence[Log])
 
 
 def _wrong_state(fields: Mapping[str, Any]) -> str:
-    cluster_id, state = fields["clusterId"], OfferingState(fields["state"])
+    cluster_id = fields["clusterId"]
+    state = OfferingState(fields["state"])
     if state is OfferingState.NONE:
         return f"The shares of cluster {cluster_id} are not offered."
     when = "until subscriptions close" if state is OfferingState.OPEN else "now"

@@ -53,7 +53,8 @@ async def subscribe(
     If `in_all` is true, `shares` is the wanted total, including earlier subscriptions. A broken
     holding rule is reported before a lack of money.
     """
-    offering, investor = await _known(platform, cluster_id), investor or sender
+    offering = await _known(platform, cluster_id)
+    investor = investor or sender
     before = (await offering.subscription_of(cluster_id, investor, block=NEXT_BLOCK)).shares
     already = f"{investor} has already subscribed to {counted(before, 'share')}."
     if in_all:
@@ -140,7 +141,8 @@ async def refund(
 ) -> Plan:
     """Plan the refund that is due to `investor`, by default the sender. Raises Conflict if the
     money would go to a lost wallet."""
-    offering, investor = await _known(platform, cluster_id), investor or sender
+    offering = await _known(platform, cluster_id)
+    investor = investor or sender
     amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
     if amount and not pay_lost_wallet and await _freeze_first(platform, cluster_id, investor):
         raise Conflict(

@@ -60,7 +60,8 @@ async def for_each_offering(
     context: TaskContext, find: Callable[[ClusterId, Vehicle], Awaitable[list[Task]]]
 ) -> list[Task]:
     """Call `find` for each offered cluster that the registrar has opened, and collect the tasks."""
-    platform, tasks = context.platform, []
+    platform = context.platform
+    tasks = []
     if platform.find(Offering) is None:
         return []
     for cluster_id in await context.clusters():
@@ -231,7 +232,8 @@ class LostWalletTasks(TaskFinder):
         platform = self.platform
         if (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
             return False
-        share, capital = await platform.share(cluster_id), platform.contract("CapitalProceeds")
+        share = await platform.share(cluster_id)
+        capital = platform.contract("CapitalProceeds")
         proceeds = await capital.read("claimableCapitalUsd6", cluster_id, wallet)
         if proceeds or await share.balance_of(wallet) or await share.claimable_usd6(wallet):
             return True

@@ -184,8 +184,10 @@ class TermSheet:
             yield "Lenders are paid before holders, from income and from a sale of the hardware."
 
     def _costs(self) -> Iterator[Term]:
-        spec, charter = self.spec, self.charter
-        tariff, rate = spec.tariff_usd6_per_kwh, spec.contracted_rate_usd6_per_gpu_hour
+        spec = self.spec
+        charter = self.charter
+        tariff = spec.tariff_usd6_per_kwh
+        rate = spec.contracted_rate_usd6_per_gpu_hour
         hour = "an available GPU-hour" if self.pays_available_only else "a GPU-hour"
         beyond = (
             "More needs the holders’ vote"

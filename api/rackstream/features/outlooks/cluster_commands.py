@@ -31,7 +31,8 @@ async def list_clusters(run: Run) -> None:
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
-    shared, trades = NoticeReader(run.platform, PayerReader(run.platform)), TradeCache(run.platform)
+    shared = NoticeReader(run.platform, PayerReader(run.platform))
+    trades = TradeCache(run.platform)
     found = await _for_investors(at, shared, trades, *range(1, at.cluster_count + 1))
     outlooks = OutlookReader(shared, trades, shared.leases)
     readings = [priced.cluster.reading for priced, *_ in found]
@@ -69,7 +70,8 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
 
     at = await reader.newest_block(run.platform)
     reading, tranches = await at.waterfall(cluster_id)
-    shared, trades = NoticeReader(run.platform, PayerReader(run.platform)), TradeCache(run.platform)
+    shared = NoticeReader(run.platform, PayerReader(run.platform))
+    trades = TradeCache(run.platform)
     ((priced, notices, protections),) = await _for_investors(at, shared, trades, cluster_id)
     found = await OutlookReader(shared, trades, shared.leases).read(at, cluster_id)
     waterfall = schemas.waterfall_answer(at.block, reading, tranches)

@@ -34,7 +34,8 @@ async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
     from rackstream.features.income.sources import PayerReader
     from rackstream.features.outlooks import reader, schemas, tables
 
-    at, payers = await newest_block(run.platform), PayerReader(run.platform)
+    at = await newest_block(run.platform)
+    payers = PayerReader(run.platform)
     found = await reader.read_prospects(run.platform, at, payers, cluster_id)
     outlook = found.outlook.assuming(**typed)
     run.show(schemas.outlook_answer(outlook, found), *tables.outlook_parts(outlook))
@@ -60,7 +61,8 @@ class _OutlookVerb(Verb[...]):
         from rackstream.kit.cli.failures import reported
 
         typed = {str(parameter.name): ctx.params[str(parameter.name)] for parameter in self.own}
-        cluster_id, path = typed.pop("cluster_id"), typed.pop("path")
+        cluster_id = typed.pop("cluster_id")
+        path = typed.pop("path")
         if (cluster_id is None) == (path is None):
             raise click.UsageError("name either a cluster or --file", ctx)
         if path is None:

@@ -46,7 +46,9 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
 
 def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     """Format a cluster's income sources as rows of (name, value, explanation)."""
-    income, until, unpaid = found.income, found.contracted_until, found.income.unpaid_gpu_seconds
+    income = found.income
+    until = found.contracted_until
+    unpaid = found.income.unpaid_gpu_seconds
 
     related = percent(income.related_usd6, income.total_usd6 or 1, decimals=1)
     outside = "reported by the operator"
@@ -91,7 +93,8 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
 
 
 def period_of(found: Prospects) -> str:
-    days, hours = found.income.hours // 24, found.income.hours
+    days = found.income.hours // 24
+    hours = found.income.hours
     return f"the last {counted(days, 'day') if days > 1 else counted(hours or 1, 'hour')}"
 
 
@@ -100,4 +103,6 @@ def _hours(gpu_seconds: int) -> str:
 
 
 def _cents(usd6: int | None) -> str:
-    return "–" if usd6 is None else price(usd6) if usd6 < CENT else dollars(usd6)
+    if usd6 is None:
+        return "–"
+    return price(usd6) if usd6 < CENT else dollars(usd6)

@@ -61,7 +61,9 @@ class OutlookReader:
     """Reads clusters' outlooks. Its methods raise UnknownCluster or the chain client's errors."""
 
     def __init__(self, notices: NoticeReader, trades: TradeCache, leases: LeaseCache) -> None:
-        self._notices, self._trades, self._leases = notices, trades, leases
+        self._notices = notices
+        self._trades = trades
+        self._leases = leases
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Prospects:
         """Read a cluster's outlook and income sources. The result may come from a cache."""
@@ -75,7 +77,9 @@ class OutlookReader:
 
     @cached(READINGS_KEPT)
     async def _read(self, payers: Payers, cluster_id: int) -> Prospects:
-        reading, block, offerings = payers.reading, payers.reading.block, self._notices.offerings
+        reading = payers.reading
+        block = payers.reading.block
+        offerings = self._notices.offerings
         (cluster, tranches), offering, loans, quotes, (book, new_leases) = await asyncio.gather(
             reading.waterfall(cluster_id),
             offerings.offering(reading, cluster_id),
@@ -115,16 +119,20 @@ class OutlookReader:
         ]
         agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6} if loans else ()
         return Prospects(
-            block,
-            cluster_id,
-            outlook,
-            payers.income,
-            await self._notices.income.check(payers, cluster_id),
-            {**payers.offices, **({"lenders’ agent": sorted(agents)} if agents else {})},
-            sum(lease.rent_from_usd6(now) for lease in leases),
-            max((lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None),
-            index_usd6,
-            Document.of(cluster_id, "forecast.toml", forecast.document) if forecast else None,
+            block=block,
+            cluster_id=cluster_id,
+            outlook=outlook,
+            income=payers.income,
+            income_check=await self._notices.income.check(payers, cluster_id),
+            offices={**payers.offices, **({"lenders’ agent": sorted(agents)} if agents else {})},
+            contracted_usd6=sum(lease.rent_from_usd6(now) for lease in leases),
+            contracted_until=max(
+                (lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None
+            ),
+            index_usd6=index_usd6,
+            forecast=Document.of(cluster_id, "forecast.toml", forecast.document)
+            if forecast
+            else None,
         )
 
 
@@ -138,11 +146,13 @@ async def read_prospects(
 
 def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:
     """Yield the cluster's debts, including loan money still to be borrowed for the hardware."""
-    financing, undrawn = loans.financing, loans.undrawn_usd6
+    financing = loans.financing
+    undrawn = loans.undrawn_usd6
     if awaits_gpus:
         undrawn = loans.hardware.price_paid_usd6 - financing.shares_sold_usd6 - financing.lent_usd6
     for loan, limit in zip(loans.loans, sheet.loans, strict=True):
-        state, terms = loan.state, loan.state.terms
+        state = loan.state
+        terms = loan.state.terms
         is_open = sheet.now < state.starts_at
         room = terms.principal_usd6 - state.lent_usd6 if is_open else 0
         if not (is_open or state.lent_usd6):
@@ -158,7 +168,8 @@ def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator
 
 
 def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
-    income, first = cluster.income, cluster.registered.first_epoch
+    income = cluster.income
+    first = cluster.registered.first_epoch
     supply = cluster.share.supply if cluster.share and first else 0
     deal = outlooks.new_deal(cluster.spec, supply or cluster.registered.authorised_shares)
     step = max(cluster.spec.price_paid_usd6 // BPS, 1)
@@ -223,4 +234,11 @@ def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
         hours = counted(income.measured_hours, "hour")
         warning = f"Only {hours} of the last 30 days are measured: too little to rely on."
     assumed = Assumptions(price_usd6, rent + outside, busy_bps)
-    return Outlook(deal, assumed, Basis.MEASURED, tuple(notes), warning, outside)
+    return Outlook(
+        deal=deal,
+        assumed=assumed,
+        basis=Basis.MEASURED,
+        notes=tuple(notes),
+        warning=warning,
+        outside_usd6=outside,
+    )

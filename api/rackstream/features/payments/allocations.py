@@ -39,16 +39,17 @@ async def read_allocations(platform: Platform, cluster_id: int, limit: int) -> l
     found: list[Allocation] = []
     while len(found) < limit and (event := await anext(events, None)):
         fields = event.fields
-        fee, royalty = fields["feeUsd6"], await _royalty_of(payments, event)
+        fee = fields["feeUsd6"]
+        royalty = await _royalty_of(payments, event)
         found.append(
             Allocation(
-                (await platform.client.block(event.log.block_number)).time,
-                fields["gateway"],
-                fields["amountUsd6"] - fee - royalty,
-                fee,
-                royalty,
-                to_hex(fields["receiptsRoot"]),
-                to_hex(event.log.tx_hash),
+                at=(await platform.client.block(event.log.block_number)).time,
+                gateway=fields["gateway"],
+                income_usd6=fields["amountUsd6"] - fee - royalty,
+                fee_usd6=fee,
+                royalty_usd6=royalty,
+                receipts_root=to_hex(fields["receiptsRoot"]),
+                transaction=to_hex(event.log.tx_hash),
             )
         )
     return found

@@ -77,7 +77,8 @@ def put_quote(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
         if (entry.get("clusterId"), entry.get("model")) != place
     ] + [signed.to_json()]
     if server is not None:
-        others, added = [], server.to_json()
+        others = []
+        added = server.to_json()
         for entry in content["upstreams"]:
             if entry.get("clusterId") != server.cluster_id or not _is_at(entry, server.url):
                 others.append(entry)

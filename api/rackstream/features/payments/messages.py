@@ -99,7 +99,8 @@ def describe_outcome(event: DecodedEvent) -> str:
     match event.name:
         case "Deposited" | "Withdrawn":
             verb = "deposited" if event.name == "Deposited" else "withdrew"
-            amount, balance = price(fields["amountUsd6"]), price(fields["balanceUsd6"])
+            amount = price(fields["amountUsd6"])
+            balance = price(fields["balanceUsd6"])
             return f"You {verb} {amount}. Your balance is {balance}."
         case "WithdrawalRequested" if fields["requestedUsd6"]:
             amount = price(fields["requestedUsd6"])
@@ -107,7 +108,8 @@ def describe_outcome(event: DecodedEvent) -> str:
         case "WithdrawalRequested":
             return "Your withdrawal is cancelled."
         case "SessionAuthorised":
-            limit, until = price(fields["limitUsd6"]), utc(fields["expiresAt"])
+            limit = price(fields["limitUsd6"])
+            until = utc(fields["expiresAt"])
             return f"Key {short(fields['key'])} can spend up to {limit} until {until}."
     return f"Key {short(fields['key'])} is revoked."
 
@@ -138,7 +140,8 @@ def _describe_session(session: Session, *, is_payer: bool) -> str:
 def describe_model(model: RegisteredModel, royalties: Royalties) -> Iterator[str]:
     yield f"model {model.name} of {model.owner}, id {to_hex(model.model_id)}"
     yield describe_royalty(model)
-    earned, owed = price(royalties.earned_usd6), price(royalties.owed_usd6)
+    earned = price(royalties.earned_usd6)
+    owed = price(royalties.owed_usd6)
     yield f"earned in total: {earned}; owed to {model.pay_to}: {owed}"
 
 

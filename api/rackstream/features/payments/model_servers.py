@@ -108,13 +108,13 @@ class ModelServer:
         """Build this server's entry for a fleet file. The file must also give each model's
         prices."""
         return Server(
-            cluster_id,
-            self.url,
-            self.slots,
-            {model.name: model.upstream_name for model in self.models},
-            "rackstream-ngram" if self.software == "ngram" else None,
-            gpus,
-            max(model.template_tokens for model in self.models),
+            cluster_id=cluster_id,
+            url=self.url,
+            slots=self.slots,
+            models={model.name: model.upstream_name for model in self.models},
+            tokenizer="rackstream-ngram" if self.software == "ngram" else None,
+            gpus=gpus,
+            template_tokens=max(model.template_tokens for model in self.models),
         )
 
 
@@ -181,7 +181,8 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
     for name in names:
         report = await read_report(ask, name)
         if report is not None:
-            software, slots = software or report.software.value, slots or report.slots
+            software = software or report.software.value
+            slots = slots or report.slots
         kind = (report and report.kind) or await probe_kind(ask, name) or Kind.CHAT
         template = await measure_template(ask, name, report) if kind is Kind.CHAT else 0
         if kind is Kind.CHAT and software == Software.OLLAMA:
@@ -235,7 +236,14 @@ async def _ollama_report(ask: Ask, model: str) -> Report | None:
     kind = Kind.EMBEDDING if "embedding" in entries(shown, "capabilities") else Kind.CHAT
     preamble = [field(shown, name) for name in ("system", "messages") if field(shown, name)]
     size = len(json.dumps(preamble, ensure_ascii=False).encode()) if preamble else 0
-    return Report(Software.OLLAMA, tokens, None, kind, trained, size)
+    return Report(
+        software=Software.OLLAMA,
+        context_tokens=tokens,
+        slots=None,
+        kind=kind,
+        trained_tokens=trained,
+        preamble_bytes=size,
+    )
 
 
 def probe(kind: Kind, model: str, **more: object) -> tuple[str, bytes]:

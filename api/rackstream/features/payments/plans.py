@@ -31,7 +31,8 @@ async def deposit(
     platform: Platform, sender: Address, usd6: int, payer: Address | None = None
 ) -> Plan:
     """Plan a deposit to the inference balance of `payer`, by default the sender."""
-    payments, payer = platform.get(InferencePayments), payer or sender
+    payments = platform.get(InferencePayments)
+    payer = payer or sender
     whose = "your balance" if payer == sender else f"the balance of {payer}"
     gift = f"The money then belongs to {payer}. You cannot take it back."
     done_before = await describe_same_deposit(payments, sender, payer, usd6, await platform.now())
@@ -75,7 +76,9 @@ async def _withdrawal_rule(payments: InferencePayments) -> str:
 
 async def release_locks(platform: Platform, sender: Address, payer: Address | None = None) -> Plan:
     """Plan to return the unspent part of a payer's expired locks to its balance."""
-    payments, payer, now = platform.get(InferencePayments), payer or sender, await platform.now()
+    payments = platform.get(InferencePayments)
+    payer = payer or sender
+    now = await platform.now()
     steps = [
         payments.step(
             "release",
@@ -165,8 +168,10 @@ async def set_royalty(
     pay_to: Address | None = None,
 ) -> Plan:
     """Plan to change a model's royalty, its payee, or both. Raises NotFound."""
-    model, registry = await read_model(platform, sender, name), platform.contract("ModelRegistry")
-    steps, terms = [], []
+    model = await read_model(platform, sender, name)
+    registry = platform.contract("ModelRegistry")
+    steps = []
+    terms = []
     # Sending an announced increase again would restart its notice period.
     if royalty_bps is not None and royalty_bps != model.next_royalty_bps:
         text = f"Change the royalty from {royalty(model.royalty_bps)} to {royalty(royalty_bps)}."

@@ -80,12 +80,12 @@ async def read_balance(platform: Platform, payer: Address) -> Balance:
     account = await payments.account(payer)
     due_at = account.withdrawable_at
     return Balance(
-        payer,
-        account.balance_usd6,
-        account.requested_usd6,
-        due_at,
-        due_at and due_at + await payments.read("WITHDRAWAL_WINDOW_SECONDS"),
-        await read_sessions(platform, payer),
+        payer=payer,
+        balance_usd6=account.balance_usd6,
+        requested_usd6=account.requested_usd6,
+        withdrawable_at=due_at,
+        withdrawable_until=due_at and due_at + await payments.read("WITHDRAWAL_WINDOW_SECONDS"),
+        sessions=await read_sessions(platform, payer),
     )
 
 
@@ -165,7 +165,14 @@ async def find_fees(platform: Platform) -> list[Sweep]:
     payments = platform.get(InferencePayments)
     owed = await payments.read("treasuryOwedUsd6")
     place = f"platform fees for the treasury {await payments.read('TREASURY')}"
-    fees = StuckPayment("fees", owed, place, "InferencePayments", "payTreasury", ())
+    fees = StuckPayment(
+        id="fees",
+        amount_usd6=owed,
+        place=place,
+        contract="InferencePayments",
+        function="payTreasury",
+        arguments=(),
+    )
     return [Sweep(fees)] if owed else []
 
 

@@ -88,7 +88,8 @@ async def connect_for_keys_page(request: Request) -> Response:
 @routes.page("/portfolio/{address}/keys")
 async def keys_page(request: Request, address: str) -> Response:
     """Show an account's inference balance and its valid API keys."""
-    site, payer = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    payer = parse_address(address, "address")
     async with site.get(BalanceTurns).take():
         block = await site.platform.client.block()
         balance = await read_balance(site.platform, payer)
@@ -126,7 +127,8 @@ async def get_withdraw_balance(request: Request) -> Response:
 @routes.wallet("/authorise-key")
 async def get_authorise_key(request: Request, key: str, limit: str, days: str) -> Response:
     with typed():
-        limit_usd6, count = parse_dollars(limit, "The limit"), parse_whole(days, "The days", "day")
+        limit_usd6 = parse_dollars(limit, "The limit")
+        count = parse_whole(days, "The days", "day")
     if not 1 <= count <= MAX_KEY_DAYS:
         raise OutOfRange("days", count, 1, MAX_KEY_DAYS)
     return await simulated_step(

@@ -115,7 +115,8 @@ async def deploy(
         raise click.UsageError(
             f"{option('stablecoin')} and {option('test_dollar')} exclude each other"
         )
-    opened, sender = run.platform, run.address
+    opened = run.platform
+    sender = run.address
     platform = run.platform = Platform(
         opened.client,
         opened.deployment,
@@ -153,7 +154,8 @@ async def _open_record(run: Run, discard: bool) -> None:
     from rackstream.chain.record import recording, verification
     from rackstream.errors import DeploymentError
 
-    platform, path = run.platform, run.platform.record_path()
+    platform = run.platform
+    path = run.platform.record_path()
     if discard:
         if not await verification.is_of_another_local_chain(platform):
             raise DeploymentError(

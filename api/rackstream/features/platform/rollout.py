@@ -84,7 +84,8 @@ def require_test_network(chain_id: int, advice: str) -> None:
 async def choose_stablecoin(platform: Platform, named: Address | None, test_dollar: bool) -> None:
     """Validate the user's choice of stablecoin, and record it. If no stablecoin is recorded,
     `deploy` later creates a test dollar. Raises DeploymentError for a forbidden choice."""
-    deployment, chain_id = platform.deployment, platform.chain_id
+    deployment = platform.deployment
+    chain_id = platform.chain_id
     recorded = deployment.stablecoin
     if named is not None:
         if not await platform.client.code_at(named):
@@ -121,7 +122,8 @@ async def deploy(
     """
     missing = missing_contracts(platform)
     terms = _terms(platform, holders, dispute_window_seconds)
-    is_admin, admin_delay_seconds = True, 0
+    is_admin = True
+    admin_delay_seconds = 0
     if platform.deployment.find("Authority"):
         is_admin, admin_delay_seconds = await platform.authority.read(
             "hasRole", roles.ADMIN_ROLE, sender
@@ -209,7 +211,8 @@ def _terms(platform: Platform, holders: RoleHolders, dispute_window_seconds: int
 
 async def _role_calls(platform: Platform, holders: RoleHolders, window_seconds: int) -> list[bytes]:
     """Encode the calls to the Authority that set all missing roles."""
-    calls, grants = [], []
+    calls = []
+    grants = []
     if window_seconds and not await has_roles(platform):
         # The admin can set the window only until the function is assigned to a role.
         window = platform.oracle.encode("setDisputeWindow", window_seconds)
@@ -237,12 +240,15 @@ async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:
 
 async def _function_calls(platform: Platform, name: str, needed: Mapping[str, int]) -> list[bytes]:
     """Encode the calls that restrict a contract's functions to their roles, where not done yet."""
-    authority, address = platform.authority, platform.deployment.address_of(name)
+    authority = platform.authority
+    address = platform.deployment.address_of(name)
     # A function's role can be set only once, so also set those that default to the admin.
-    missing, is_new = defaultdict(list), not await has_roles(platform)
+    missing = defaultdict(list)
+    is_new = not await has_roles(platform)
     for entry in platform.releases.code_of(name).abi:
         if entry["type"] == "function" and entry["name"] in needed:
-            selector, role = selector_of(entry), needed[entry["name"]]
+            selector = selector_of(entry)
+            role = needed[entry["name"]]
             present = await authority.read("getTargetFunctionRole", address, selector)
             if present != role or (is_new and role == roles.ADMIN_ROLE):
                 missing[role].append(selector)

@@ -131,7 +131,8 @@ class AccountReader:
         clusters = await reading.by_id(
             [*(key for key, _ in wallets), *(o.cluster_id for o in loans)]
         )
-        proceeds, dues = dict[ClusterId, int](), list(_financing_dues(subscriptions, loans))
+        proceeds = dict[ClusterId, int]()
+        dues = list(_financing_dues(subscriptions, loans))
         unclaimed: dict[ClusterId, int] = {}
         for cluster_id, wallet in sorted(wallets):
             if clusters[cluster_id].registered.status is ClusterStatus.RETIRED:
@@ -149,18 +150,18 @@ class AccountReader:
         frozen = {row.cluster.reading.id for row in page.rows if row.is_frozen}
         ready = [due for due in dues if due.usd6 and due.cluster_id not in frozen]
         return AccountReading(
-            block,
-            page,
-            subscriptions,
-            loans,
-            borrowed,
-            lent,
-            leases,
-            sales,
-            proceeds,
-            unclaimed,
-            entries,
-            ready,
+            block=block,
+            page=page,
+            subscriptions=subscriptions,
+            loans=loans,
+            borrowed=borrowed,
+            lent=lent,
+            leases=leases,
+            sales=sales,
+            proceeds_usd6=proceeds,
+            unclaimed_proceeds_usd6=unclaimed,
+            entries=entries,
+            dues=ready,
         )
 
     @cached()
@@ -186,7 +187,8 @@ class AccountReader:
     async def _financing(
         self, reading: BlockReader, owner: Address
     ) -> tuple[list[SubscriptionRow], list[LentReading]]:
-        block, offerings = reading.block, self.notices.offerings
+        block = reading.block
+        offerings = self.notices.offerings
 
         async def subscription(cluster_id: ClusterId) -> SubscriptionRow | None:
             offering, cluster, found = await asyncio.gather(
@@ -213,7 +215,8 @@ class AccountReader:
         self, reading: BlockReader, owner: Address
     ) -> tuple[list[LoanPosition], list[LoanPosition]]:
         """Read the account's loans against shares: those it borrowed, and the open ones it lent."""
-        block, cache = reading.block, self.share_loans
+        block = reading.block
+        cache = self.share_loans
         book = await cache.book(block)
         # The wallet's own loans are known from events. Prefetch them and their clusters while the
         # investor's other wallets are looked up, in the same batches of calls.
@@ -247,7 +250,8 @@ class AccountReader:
         return list(filter(None, sales))
 
     async def _deferred(self, block: Block, owner: Address) -> list[Due]:
-        rents, loans = await self.leases.leases(block), await self.share_loans.book(block)
+        rents = await self.leases.leases(block)
+        loans = await self.share_loans.book(block)
         return [
             Due(DueKind.LEASE_REFUND, None, rents.owed_usd6.get(owner, 0)),
             Due(DueKind.SHARE_LOAN, None, loans.owed_usd6.get(owner, 0)),

@@ -53,9 +53,12 @@ class ClusterSupply:
 
     def fill(self, budget_usd6: int) -> list[Take]:
         """Return the trades that fit the budget. Each is valid even if the others are not made."""
-        takes, sold, bought = [], Counter[Address | bytes](), 0
+        takes = []
+        sold = Counter[Address | bytes]()
+        bought = 0
         for offer in self.offers:
-            terms, seller = offer.terms, self.sellers[offer.terms.maker]
+            terms = offer.terms
+            seller = self.sellers[offer.terms.maker]
             units = min(
                 offer.covered, seller.funds - sold[terms.maker], terms.shares_for(budget_usd6)
             )

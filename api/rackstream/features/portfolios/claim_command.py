@@ -54,7 +54,8 @@ async def claim(
     from rackstream.features.portfolios.account import AccountReader
     from rackstream.features.portfolios.claims import paid_dues, plan_dues
 
-    platform, owner = run.platform, owner or run.address
+    platform = run.platform
+    owner = owner or run.address
     shares = {number: await platform.share(number) for number in cluster_ids}
     shares = shares or await claims.all_shares(platform)
     if assigned_to is not None:
@@ -63,7 +64,8 @@ async def claim(
             run.say(f"{assigned_to} has no income to claim that {owner} assigned", claims=[])
         return
     found = await claims.find_claims(platform, owner, shares)
-    accounts, reading = AccountReader(platform), await newest_block(platform)
+    accounts = AccountReader(platform)
+    reading = await newest_block(platform)
     dues = await plan_dues(accounts, reading, owner, cluster_ids or None, _READ_SECONDS)
     for term in dues.terms:
         run.warn(term)
@@ -109,7 +111,8 @@ def _say_claims(
         for event in sent.events(share, name):
             if event.fields["owner"] != owner:
                 continue
-            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+            usd6 = event.fields["amountUsd6"]
+            payee = event.fields["payee"]
             claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
             run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)
     return bool(claims)

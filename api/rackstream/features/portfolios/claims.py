@@ -50,7 +50,8 @@ async def plan_dues(
     account = await in_time("dues", accounts.read(reading, owner), seconds)
     if account is None:
         return Plan(terms=["Only income is claimed: other payments cannot be read at the moment."])
-    steps, terms = list[Step](), []
+    steps = list[Step]()
+    terms = []
     usd6 = 0
     for due in account.dues:
         if cluster_ids is not None and due.cluster_id not in (None, *cluster_ids):

@@ -50,17 +50,19 @@ async def view(
     from rackstream.features.share_loans.tables import collateral_table
     from rackstream.kit.cli.json_output import plain
 
-    daily_rates, reader = find_rates(currency, rates, layout or ""), PortfolioReader(run.platform)
-    owner, at = owner or run.address, await newest_block(run.platform)
-    account, now = await reader.accounts.read(at, owner), await run.platform.now()
-    page, notices = account.page, await reader.notices.read(at, account)
+    daily_rates = find_rates(currency, rates, layout or "")
+    reader = PortfolioReader(run.platform)
+    owner = owner or run.address
+    at = await newest_block(run.platform)
+    account = await reader.accounts.read(at, owner)
+    now = await run.platform.now()
+    page = account.page
+    notices = await reader.notices.read(at, account)
     # The tables' amounts have grown since the block; JSON has those of the block.
     valued = account if run.mode.is_json else replace(account, page=page.at(now))
     valuation = await reader.valuation(at, valued, daily_rates, now)
-    positions, loans = (
-        await reader.positions(at, valued),
-        await read_collateral(run.platform, owner),
-    )
+    positions = await reader.positions(at, valued)
+    loans = await read_collateral(run.platform, owner)
     parts = [
         *([portfolio_table(page, now)] if page.rows else ()),
         *([collateral_table(loans)] if loans else ()),
@@ -92,7 +94,8 @@ async def list_notices(run: Run, owner: Address | None) -> None:
     from rackstream.features.notices.schemas import notices_answer
     from rackstream.features.portfolios.reader import PortfolioReader
 
-    owner, at = owner or run.address, await newest_block(run.platform)
+    owner = owner or run.address
+    at = await newest_block(run.platform)
     reader = PortfolioReader(run.platform)
     notices = await reader.notices.read(at, await reader.accounts.read(at, owner))
     run.show(

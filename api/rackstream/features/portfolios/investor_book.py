@@ -73,7 +73,8 @@ class _EventsOfMany(FollowedEvents):
         """Maps each contract to its cluster, and to its position among that cluster's contracts."""
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
-        client, addresses = self._contract.client, list(self.contracts)
+        client = self._contract.client
+        addresses = list(self.contracts)
         kinds = {self._abi.events[name].topic: self._abi.events[name] for name in self._names}
         for address in addresses if len(addresses) <= _MAX_FOLLOWED else ():
             client.follow(address, kinds)
@@ -108,7 +109,8 @@ class InvestorBook:
 
     async def of(self, account: Address, block: int) -> Investments:
         """Look up an account's investments at a block. Raises Unavailable or ChainError."""
-        subscribers, known = await self._subscribers.at(block), self._transfers.contracts
+        subscribers = await self._subscribers.at(block)
+        known = self._transfers.contracts
         if subscribers is not self._known:
             self._known = subscribers
             for cluster_id, (facilities, auction) in subscribers.contracts.items():
@@ -135,7 +137,8 @@ class InvestorBook:
     ) -> _Subscribers:
         book = _Subscribers(Groups(before.clusters), dict(before.contracts))
         for event in events:
-            own, key = book.clusters.edit(event.fields["investor"]), event.fields["clusterId"]
+            own = book.clusters.edit(event.fields["investor"])
+            key = event.fields["clusterId"]
             own[key] = (*own.get(key, ()), event)
         new = list({event.fields["clusterId"] for event in events} - book.contracts.keys())
         found = await map_concurrently(self._contracts, new, _PARALLEL)
@@ -148,7 +151,8 @@ class InvestorBook:
         totals = await self._offering.totals_of(cluster_id)
         vehicle = Vehicle(self._offering.client, totals.vehicle)
         try:
-            facilities, governance = await vehicle.facilities(), await governance_of(vehicle)
+            facilities = await vehicle.facilities()
+            governance = await governance_of(vehicle)
         except (ContractReverted, UndecodableAnswer):
             return _Contracts()
         return _Contracts(facilities, governance.auction.address if governance else None)

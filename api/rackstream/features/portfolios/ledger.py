@@ -48,7 +48,8 @@ def trade_entries(
 def collateral_entries(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
     """Yield an entry for each sale of loan collateral in which `owner` was buyer or borrower."""
     for sale in book.sales.of(owner).values():
-        fields, tx_hash = sale.event.fields, sale.event.log.tx_hash
+        fields = sale.event.fields
+        tx_hash = sale.event.log.tx_hash
         for party, kind, sign in ("buyer", EntryKind.PURCHASE, 1), ("borrower", EntryKind.SALE, -1):
             if fields[party] == owner:
                 amounts = sign * fields["shares"], -sign * fields["amountUsd6"]

@@ -65,7 +65,8 @@ class WalletNotices:
 
     async def read(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         """Read all notices for an account, the most urgent first."""
-        block, owner = account.block, account.owner
+        block = account.block
+        owner = account.owner
         by_stake, freezes, orders, attestation, duties = await asyncio.gather(
             self._by_stake(reading, account),
             self._freezes(account),
@@ -87,8 +88,10 @@ class WalletNotices:
         return by_urgency([*by_stake, *own, *_warn_commitments(account), *_warn_money(account)])
 
     async def _by_stake(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
-        reader, owner = self._accounts.notices, account.owner
-        held, offers = +held_units(account), await self._open_offers(account)
+        reader = self._accounts.notices
+        owner = account.owner
+        held = +held_units(account)
+        offers = await self._open_offers(account)
         pledged = {loan.history.id.cluster_id for loan in account.own_loans if loan.shares}
         recent = [row for row in account.entries if row.time > account.block.time - NEWS_SECONDS]
         invested = {
@@ -128,7 +131,8 @@ class WalletNotices:
 
     async def _open_offers(self, account: AccountReading) -> dict[ClusterId, list[_Offer]]:
         """Return the account's offers to buy shares or to lend against them, by cluster."""
-        block, owner = account.block, account.owner
+        block = account.block
+        owner = account.owner
         trades = await self._accounts.trades.book(block)
         loans = await self._accounts.share_loans.book(block)
         found: dict[ClusterId, list[_Offer]] = {}
@@ -140,9 +144,11 @@ class WalletNotices:
         return found
 
     async def _freezes(self, account: AccountReading) -> list[Notice]:
-        notices, at = [], account.block
+        notices = []
+        at = account.block
         for row in (row for row in account.page.rows if row.account.frozen):
-            cluster_id, ends = row.cluster.reading.id, 0
+            cluster_id = row.cluster.reading.id
+            ends = 0
             if self._platform.deployment.find("Enforcement"):
                 read = self._platform.contract("Enforcement").read
                 ends = (
@@ -219,7 +225,8 @@ def _warn_order(order: Order) -> Notice:
             " It also blocks this wallet in every cluster, possibly for good. If you did not ask"
             " for it, sell or move what is not frozen before then."
         )
-    cluster_id, deadline = ClusterId(order.cluster_id), order.executable_at
+    cluster_id = ClusterId(order.cluster_id)
+    deadline = order.executable_at
     return Notice(kind, ALERT, cluster_id, text, _LEGAL, deadline=deadline, key=order.order_id)
 
 
@@ -257,7 +264,8 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
     """Yield notices of loans whose lender demands repayment, and of withdrawable subscriptions."""
     for loan in account.borrowed:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
-            (cluster_id, borrower), ends = loan.history.id, loan.stored.notice_ends_at
+            cluster_id, borrower = loan.history.id
+            ends = loan.stored.notice_ends_at
             is_called = loan.phase is LoanPhase.CALLED
             text = (
                 f"The lender demands repayment, and your {share_count(loan.shares)} in the loan"
@@ -283,7 +291,8 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
             )
     for row in account.subscriptions:
         if row.can_withdraw:
-            cluster_id, ends = row.reading.cluster_id, row.offering.withdraw_until
+            cluster_id = row.reading.cluster_id
+            ends = row.offering.withdraw_until
             text = (
                 f"You can withdraw your subscription of {dollars(row.paid_usd6)} until {utc(ends)}."
             )

@@ -119,7 +119,8 @@ class Proposal:
 
     @property
     def notes(self) -> list[str]:
-        purchase, notes = self.purchase, list(self.warnings)
+        purchase = self.purchase
+        notes = list(self.warnings)
         if self.earlier:
             notes.append(
                 f"This purchase of {price(purchase.budget_usd6)} has already bought shares for"
@@ -161,11 +162,13 @@ class PurchasePlanner:
 
     async def propose(self, purchase: Purchase) -> Proposal:
         """Choose the trades at the newest block. The buyer does not need to have the money yet."""
-        reading, now = await newest_block(self._platform), await self._platform.now()
+        reading = await newest_block(self._platform)
+        now = await self._platform.now()
         block = reading.block
         if reason := await money_obstacle(self._coin, purchase.buyer):
             raise TradeRefused(reason, value=purchase.buyer)
-        earlier, spent = await self._earlier(purchase, block), Counter[ClusterProfile]()
+        earlier = await self._earlier(purchase, block)
+        spent = Counter[ClusterProfile]()
         for cluster_id, trade in earlier:
             spent[await self._reader.profile(reading, cluster_id)] += trade.amount_usd6
         sales = defaultdict[ClusterId, list[CoveredOffer]](list)
@@ -185,7 +188,14 @@ class PurchasePlanner:
             for text in await read_share_warnings(self._platform, cluster.id):
                 affected[text].append(str(cluster.id))
         warnings = [f"Cluster {' and '.join(ids)}. {text}" for text, ids in affected.items()]
-        return Proposal(purchase, block, takes, [trade for _, trade in earlier], skipped, warnings)
+        return Proposal(
+            purchase=purchase,
+            block=block,
+            takes=takes,
+            earlier=[trade for _, trade in earlier],
+            skipped=skipped,
+            warnings=warnings,
+        )
 
     async def plan(self, proposal: Proposal) -> Plan:
         """Plan the transactions of a proposal. Raises TradeRefused if the buyer cannot pay."""
@@ -229,7 +239,8 @@ class PurchasePlanner:
         self, purchase: Purchase, block: Block
     ) -> list[tuple[ClusterId, ShareTrade]]:
         """Find the trades already made for this purchase, oldest first."""
-        offers, buyer = self._reader.offers, purchase.buyer
+        offers = self._reader.offers
+        buyer = purchase.buyer
         traded = await offers.trades_of(await offers.history(block.number), buyer)
         bought = [(cluster_id, trade) for cluster_id, trade in traded if trade.buyer == buyer]
 
@@ -248,7 +259,9 @@ class PurchasePlanner:
     ) -> ClusterSupply | str:
         """Collect the cheapest offers that the buyer can take in a cluster. If the cluster must be
         skipped, return the reason instead."""
-        platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
+        platform = self._platform
+        buyer = purchase.buyer
+        identity = self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
         for notice in await self._reader.accounts.notices.read(reading, cluster.id):
             if notice.kind in _AVOIDED:
@@ -261,8 +274,17 @@ class PurchasePlanner:
         own = await identity.attestation_of(buyer)
         if own is None:
             raise TradeRefused(f"This wallet is not admitted. {HOW_TO_APPLY}", value=buyer)
-        sellers, offers, reasons = dict[Address, Seller](), list[CoveredOffer](), list[str]()
-        supply = ClusterSupply(cluster, offers, sellers, held, min_holding, max_holding)
+        sellers = dict[Address, Seller]()
+        offers = list[CoveredOffer]()
+        reasons = list[str]()
+        supply = ClusterSupply(
+            cluster=cluster,
+            offers=offers,
+            sellers=sellers,
+            held=held,
+            min_holding=min_holding,
+            max_holding=max_holding,
+        )
         highest = cluster.book_usd6 * (100 + purchase.premium_percent) // 100
         for offer in sorted(sales, key=lambda offer: offer.terms.price_usd6):
             terms = offer.terms
@@ -291,7 +313,8 @@ class PurchasePlanner:
         return supply if offers else reasons[0]
 
     async def _seller(self, offer: CoveredOffer, share: Address) -> Seller:
-        identity, maker = self._platform.identity, offer.terms.maker
+        identity = self._platform.identity
+        maker = offer.terms.maker
         known = await identity.attestation_of(maker)
         return Seller(
             await self._reader.offers.makers_funds(offer.terms, NEXT_BLOCK),

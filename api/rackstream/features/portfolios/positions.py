@@ -181,7 +181,8 @@ def value_shares(
     for row in account.subscriptions:
         if row.reading.cluster_id == cluster_id:
             subscription = row.reading.subscription
-            paid, on_order = paid + row.paid_usd6, _on_order_down(row)
+            paid = paid + row.paid_usd6
+            on_order = _on_order_down(row)
             returned += subscription.refunded_usd6 + row.reading.refundable_usd6
             waiting += row.reading.refundable_usd6
             bought += subscription.shares * UNIT
@@ -201,13 +202,13 @@ def value_shares(
         (unbid, f"No bid for {share_count(unbid)}."),
     )
     return Position(
-        kind,
-        cluster_id,
-        paid,
-        returned,
-        sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
-        units * book_usd6 // UNIT + on_order,
-        cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
+        kind=kind,
+        cluster_id=cluster_id,
+        paid_usd6=paid,
+        returned_usd6=returned,
+        income_usd6=sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
+        book_usd6=units * book_usd6 // UNIT + on_order,
+        bid_usd6=cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
         units=units,
         unbid_units=unbid,
         waiting_usd6=waiting,
@@ -250,7 +251,8 @@ def value_loans(
     """Value an account's loans to one cluster. Debt still unpaid when it retires counts as lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
-    paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
+    paid = -sum(entry.usd6 for entry in lent)
+    owed = sum(loan.owed_usd6 for loan in loans)
     received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
     bought = sum(entry.units for entry in lent)
     transferred = sum(loan.vault_shares for loan in loans) - bought
@@ -310,14 +312,16 @@ def value_borrowing(account: AccountReading) -> Iterator[Position]:
     """Yield a position for each loan against the account's shares. Interest counts as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
-        cluster_id, debt = loan.history.id.cluster_id, _debt_worth(loan)
+        cluster_id = loan.history.id.cluster_id
+        debt = _debt_worth(loan)
         amounts = principal + interest, borrowed, 0, -debt, -debt
         yield Position(PositionKind.BORROWED, cluster_id, *amounts)
 
 
 def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
     """Value all loans that an account has ever made against shares, by cluster."""
-    lender, claimable = account.owner, {due.loan: due.usd6 for due in account.dues}
+    lender = account.owner
+    claimable = {due.loan: due.usd6 for due in account.dues}
     loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
     for cluster_id in sorted({loan.id.cluster_id for loan in loans}):
         own = [loan for loan in loans if loan.id.cluster_id == cluster_id]
@@ -345,10 +349,8 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
             waiting_usd6=waiting,
         )
         if not is_known:
-            notes, usd6 = (
-                ["Gain from interest only: a loan was assigned."],
-                worth + principal - lent,
-            )
+            notes = ["Gain from interest only: a loan was assigned."]
+            usd6 = worth + principal - lent
             position = replace(position, is_cost_known=False, notes=notes, transferred_usd6=usd6)
         yield position
 

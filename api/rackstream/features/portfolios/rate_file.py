@@ -124,7 +124,8 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
 
 def _pair(text: str, code: str) -> tuple[str, str] | None:
     """Find a pair such as BTC-USD, for the currency `code`, in `text`. Returns (base, quote)."""
-    name, dollar = text.upper().replace("XBT", "BTC"), "USD[TC]?"
+    name = text.upper().replace("XBT", "BTC")
+    dollar = "USD[TC]?"
     for base, quote in ((code, dollar), (dollar, code)):
         if found := re.search(rf"(?<![A-Z])({base})[-_/ ]?({quote})(?![A-Z])", name):
             return found[1], found[2]

@@ -84,7 +84,8 @@ def is_ecb_closed(day: date) -> bool:
 
 def _easter(year: int) -> date:
     """Compute the date of Easter Sunday with Lichtenberg's version of Gauss's algorithm."""
-    century, golden = year // 100, year % 19
+    century = year // 100
+    golden = year % 19
     skipped = (3 * century + 3) // 4
     moon = (19 * golden + 15 + skipped - (8 * century + 13) // 25) % 30
     full_moon = 21 + moon - (moon + golden // 11) // 29

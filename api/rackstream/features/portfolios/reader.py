@@ -130,7 +130,8 @@ class PortfolioReader:
         self.offers = self.accounts.trades.reader
 
     async def profile(self, reading: BlockReader, cluster_id: ClusterId) -> ClusterProfile:
-        block, shared = reading.block, self.accounts.notices
+        block = reading.block
+        shared = self.accounts.notices
         cluster, offering, members = await asyncio.gather(
             reading.cluster(cluster_id),
             shared.offerings.at(block, cluster_id),
@@ -142,7 +143,8 @@ class PortfolioReader:
             operators = [
                 await self.platform.registry.read("issuerOf", cluster_id, block=block.number)
             ]
-        spec, supply = cluster.spec, cluster.share.supply if cluster.share else 0
+        spec = cluster.spec
+        supply = cluster.share.supply if cluster.share else 0
         book = book_value_down(cluster.registered, spec, cluster.income, loans, supply, block.time)
         return ClusterProfile(
             cluster_id, tuple(sorted(operators)), spec.region, spec.gpu_model, book
@@ -156,7 +158,8 @@ class PortfolioReader:
         now: int = 0,
     ) -> Valuation:
         """Value an account's shares, including those in loan wallets. Values are rounded down."""
-        units, page = held_units(account), account.page
+        units = held_units(account)
+        page = account.page
         profiles = await map_concurrently(partial(self.profile, reading), sorted(+units), PARALLEL)
         return Valuation(
             {cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles},
@@ -168,7 +171,8 @@ class PortfolioReader:
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
         """Compute the cost, worth and gain of each of the account's holdings, sorted by cluster."""
-        units, block = held_units(account), reading.block
+        units = held_units(account)
+        block = reading.block
 
         async def shares(cluster_id: ClusterId) -> Position:
             bids = await self.accounts.trades.best_offers(
@@ -211,7 +215,8 @@ class PortfolioReader:
         return division.holders_usd6 * UNIT // (share.supply or 1) if division and share else None
 
     async def _default(self, reading: BlockReader, cluster_id: ClusterId) -> Default | None:
-        shared, block = self.accounts.notices, reading.block
+        shared = self.accounts.notices
+        block = reading.block
         loans = await shared.loans.loans(reading, cluster_id)
         if loans is None or not any(loan.is_in_default for loan in loans.loans):
             return None

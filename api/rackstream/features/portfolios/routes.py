@@ -71,8 +71,11 @@ async def get_purchase_page(
     name: str = "",
 ) -> Response:
     """Show the form for a purchase across clusters and, once it is filled in, the trades."""
-    site, owner = site_of(request), parse_address(address, "address")
-    proposal, problem, status = None, None, 200
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    proposal = None
+    problem = None
+    status = 200
     try:
         if dollars:
             proposal = await _planner(site).propose(_purchase(owner, dollars, cap, premium, name))
@@ -97,8 +100,10 @@ async def get_claim(request: Request, address: str, clusters: str) -> Response:
     """The next transaction that pays an account what it is owed in these clusters. Income is
     claimed last. Income accrues every second, so claiming it first would keep the other payments
     from ever being next."""
-    site, owner = site_of(request), parse_address(address, "address")
-    cluster_ids, reading = parse_clusters(clusters), await newest_block(site.platform)
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    cluster_ids = parse_clusters(clusters)
+    reading = await newest_block(site.platform)
     accounts = site.get(PortfolioReader).accounts
     dues = await plan_dues(accounts, reading, owner, cluster_ids, _CLAIM_SECONDS)
     try:
@@ -126,7 +131,8 @@ async def get_purchase(
     name: str = "",
 ) -> Response:
     """The next transaction of a purchase across clusters, for the trades that the page showed."""
-    site, buyer = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    buyer = parse_address(address, "address")
     with typed():
         purchase = Purchase(buyer, parse_dollars(dollars, "The amount"), name=name)
     shown = parse_takes(takes)
@@ -147,9 +153,12 @@ async def get_valuation(
     ] = "",
 ) -> ValuationAnswer:
     """Returns the book value of an address's shares, in total and by operator, region and model."""
-    site, owner = site_of(request), parse_address(address, "address")
-    rates, reading = await rates_of(site, currency), await site.get(ChainReader).latest()
-    reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    rates = await rates_of(site, currency)
+    reading = await site.get(ChainReader).latest()
+    reader = site.get(PortfolioReader)
+    now = site.clock.now_ms() // 1_000
     account = await reader.accounts.read(reading, owner)
     valuation = await reader.valuation(reading, account, rates, now)
     return valuation_answer(reading.block, valuation)
@@ -158,8 +167,10 @@ async def get_valuation(
 @routes.api("/v1/portfolio/{address}/positions", "List positions", 400)
 async def get_positions(request: Request, address: AddressPath) -> PositionsAnswer:
     """Returns the cost, worth and gain of each holding, their total, and the address's trades."""
-    site, owner = site_of(request), parse_address(address, "address")
-    reader, reading = site.get(PortfolioReader), await site.get(ChainReader).latest()
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    reader = site.get(PortfolioReader)
+    reading = await site.get(ChainReader).latest()
     account = await reader.accounts.read(reading, owner)
     return positions_answer(account, await reader.positions(reading, account))
 
@@ -178,18 +189,19 @@ async def get_notices(request: Request, address: AddressPath) -> NoticesAnswer:
 
 @routes.page("/portfolio/{address}/notices.{kind}")
 async def get_feed(request: Request, address: str, kind: str) -> Response:
-    site, owner = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    owner = parse_address(address, "address")
     if kind not in _FEEDS:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     account, notices = await site.get(NoticePolls).get(owner)
     name = f"eip155:{site.platform.chain_id}:{site.platform.registry.address}/{owner}"
     feed = Feed(
-        uuid5(NAMESPACE_URL, name),
-        f"Rackstream notices of {short(owner)}",
-        str(request.base_url).rstrip("/"),
-        f"/portfolio/{owner}",
-        account.block.time,
-        notices,
+        id=uuid5(NAMESPACE_URL, name),
+        title=f"Rackstream notices of {short(owner)}",
+        origin=str(request.base_url).rstrip("/"),
+        path=f"/portfolio/{owner}",
+        now=account.block.time,
+        notices=notices,
     )
     write, media_type = _FEEDS[kind]
     headers = {"Cache-Control": f"private, max-age={POLL_SECONDS}"}
@@ -213,7 +225,8 @@ async def get_purchase_plan(
 ) -> PurchaseAnswer:
     """Returns the trades that `rackstream portfolio buy` would make. They are computed at the
     newest block, even if that block is not final."""
-    buyer, budget = parse_address(address, "address"), parse_dollars(dollars, "dollars")
+    buyer = parse_address(address, "address")
+    budget = parse_dollars(dollars, "dollars")
     purchase = Purchase(buyer, budget, cap, premium, name)
     return purchase_answer(await _planner(site_of(request)).propose(purchase))
 

@@ -154,7 +154,8 @@ def valuation_answer(block: Block, valuation: Valuation) -> ValuationAnswer:
         ]
         for exposures in valuation.concentration.values()
     )
-    converted, rate = None, valuation.rate
+    converted = None
+    rate = valuation.rate
     if valuation.rates:
         book, claimable, daily = (
             f"{rate.convert_down(usd6):f}" if rate else None for usd6 in valuation.amounts.values()

@@ -35,7 +35,8 @@ async def pay_once(
     Raises NotAuthorised, or Conflict if another payment covers some of the hours.
     """
     await _require_operator(platform, sender, cluster_id)
-    epochs, usd6 = payment.epochs, payment.usd6
+    epochs = payment.epochs
+    usd6 = payment.usd6
     for paid in await read_payments(platform, cluster_id, purpose, epochs):
         if paid == payment:
             return Plan(note="Nothing sent: this was already paid.")
@@ -60,7 +61,8 @@ async def curtail(
     """Plan to announce that GPUs will be off. If `planned` has zero GPUs, withdraw the announcement
     that starts at the same hour. Raises NotAuthorised, NotFound, InvalidInput or Conflict."""
     await _require_operator(platform, sender, cluster_id)
-    epochs, gpus = planned.epochs, planned.gpus
+    epochs = planned.epochs
+    gpus = planned.gpus
     announced = await read_curtailments(platform, cluster_id)
     if planned in announced:
         return Plan(note="Nothing sent: this is already announced.")
@@ -82,7 +84,8 @@ async def curtail(
         text = f"Announce that {gpus:,} of the GPUs are off {period_of(epochs)}."
     else:
         withdrawn = await announced_at(platform, cluster_id, epochs.start)
-        terms, text = [], f"Withdraw the curtailment {period_of(withdrawn.epochs)}."
+        terms = []
+        text = f"Withdraw the curtailment {period_of(withdrawn.epochs)}."
     step = platform.get(Leases).step(
         "announceCurtailment", cluster_id, epochs.start, epochs.stop, gpus, text=text
     )

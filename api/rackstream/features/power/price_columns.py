@@ -17,10 +17,25 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.rows import Rows
 
 _STARTS: Final = (
-    "datetime beginning utc", "hour utc", "start", "start time", "interval start", "delivery start",
-    "from", "valid from", "mtu", "datum von", "von", "anfang", "interval start time gmt",
-    "interval start utc", "start utc", "time utc", "period start", "beginn",
-)  # fmt: skip
+    "datetime beginning utc",
+    "hour utc",
+    "start",
+    "start time",
+    "interval start",
+    "delivery start",
+    "from",
+    "valid from",
+    "mtu",
+    "datum von",
+    "von",
+    "anfang",
+    "interval start time gmt",
+    "interval start utc",
+    "start utc",
+    "time utc",
+    "period start",
+    "beginn",
+)
 _TIMES: Final = ("timestamp", "datetime", "time")
 _HOURS: Final = (
     "hour ending",
@@ -34,9 +49,16 @@ _HOURS: Final = (
 PERIODS: Final = ("settlement period", "trading period")
 _ENDS: Final = ("he", "interval end", "interval ending", "period end", "end time", "end")
 _DATES: Final = (
-    "delivery date", "date", "datum", "delivery day", "operating day", "day", "start date",
-    "settlement date", "trading date",
-)  # fmt: skip
+    "delivery date",
+    "date",
+    "datum",
+    "delivery day",
+    "operating day",
+    "day",
+    "start date",
+    "settlement date",
+    "trading date",
+)
 
 COLUMNS: Final = (
     Column("time", (*_STARTS, *_TIMES, *_HOURS, *_ENDS, *PERIODS, "settlementdate", *_DATES)),
@@ -62,10 +84,34 @@ _CURRENCY: Final = re.compile(r"[A-Z]{3}|[Ee]ur|[€£¥\udc80\udca3]")
 _SIGNS: Final = (("eur", "€", "\udc80"), ("gbp", "£", "\udca3"), ("usd", "us$", "$"))
 _NO_DOLLARS: Final = (*_SIGNS[0], *_SIGNS[1], "chf", "czk", "dkk", "nok", "pln", "sek")
 
-_CODES: Final = frozenset({
-    "aud", "bgn", "brl", "cad", "chf", "cny", "czk", "dkk", "eur", "gbp", "huf", "inr", "isk",
-    "jpy", "krw", "mxn", "nok", "nzd", "pln", "ron", "sek", "sgd", "usd", "zar",
-})  # fmt: skip
+_CODES: Final = frozenset(
+    {
+        "aud",
+        "bgn",
+        "brl",
+        "cad",
+        "chf",
+        "cny",
+        "czk",
+        "dkk",
+        "eur",
+        "gbp",
+        "huf",
+        "inr",
+        "isk",
+        "jpy",
+        "krw",
+        "mxn",
+        "nok",
+        "nzd",
+        "pln",
+        "ron",
+        "sek",
+        "sgd",
+        "usd",
+        "zar",
+    }
+)
 _MONEY: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-zöø]+|[€£$¢\udc80\udca3]")
 _ENERGY: Final = re.compile(r"([km])(?:wh|ilowatt|egawatt)", re.IGNORECASE)
 _ENDING: Final = re.compile(
@@ -119,7 +165,8 @@ class PriceUnit:
     def contradicts(self, text: str) -> bool:
         """Whether `text` names a different unit or currency. A plain "$" agrees with any dollar
         currency, and "ct" with the cents of any currency."""
-        stated, named = PriceUnit.find(text), _moneys(text)
+        stated = PriceUnit.find(text)
+        named = _moneys(text)
         if stated and stated.scale != self.scale:
             return True
         if self.money in _HUNDREDTHS or named & _HUNDREDTHS:

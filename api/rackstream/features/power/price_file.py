@@ -56,7 +56,8 @@ class PowerPrices:
     @property
     def epochs(self) -> range:
         """Return the epochs covered, from the first complete hour to the last price's hour."""
-        first, last = min(self.by_time), max(self.by_time)
+        first = min(self.by_time)
+        last = max(self.by_time)
         if self.is_end:
             first -= _step(sorted(t for t in self.by_time if t <= first + EPOCH_SECONDS))
         return range(-(-first // EPOCH_SECONDS), self._epoch_of(last) + 1)
@@ -105,7 +106,8 @@ class PowerPrices:
         changes = [epoch for epoch in steps if steps.get(epoch - 1, steps[epoch]) != steps[epoch]]
         if len(changes) != 1:
             return ""
-        before, after = steps[changes[0] - 1] // 60, steps[changes[0]] // 60
+        before = steps[changes[0] - 1] // 60
+        after = steps[changes[0]] // 60
         return (
             f". If it has intervals of two lengths, {before} minutes until"
             f" {utc(changes[0] * EPOCH_SECONDS)} and then {after}, settle the parts one by one with"
@@ -141,9 +143,11 @@ def read_prices(path: Path, given: PriceFormat) -> PowerPrices:
                 ) from None
     if not prices.by_time:
         raise TableRefused("the file has no prices")
-    times, notes = sorted(prices.by_time), list(dict.fromkeys(prices.notes))
+    times = sorted(prices.by_time)
+    notes = list(dict.fromkeys(prices.notes))
     found = PowerPrices(prices.by_time, prices.sources, prices.is_end)
-    step, start = _step(times), found.epochs.start * EPOCH_SECONDS + found.is_end
+    step = _step(times)
+    start = found.epochs.start * EPOCH_SECONDS + found.is_end
     if extra := [time for time in times if time % step]:
         notes.append(
             f"Prices between the usual times, weighted by their seconds: {len(extra):,}, the first"
@@ -196,7 +200,9 @@ class _Prices:
 
     def _cells(self, rows: Rows) -> tuple[list[TimeCells], list[tuple[int, str]], list[str]]:
         """Collect the rows' times, their prices with row numbers, and the units and currencies."""
-        times, prices, units = [], [], set[str]()
+        times = []
+        prices = []
+        units = set[str]()
         for row, cells in rows:
             time, text, date, interval, repeated, zone, *stated = map(plain_text, cells)
             if rows.is_summary() and (not _DIGIT.search(time) or is_total(date)):
@@ -213,7 +219,11 @@ class _Prices:
                     row=row,
                     limit=MAX_PRICES,
                 )
-            times.append(TimeCells(row, time, date, interval, repeated, zone))
+            times.append(
+                TimeCells(
+                    row=row, time=time, date=date, interval=interval, repeated=repeated, zone=zone
+                )
+            )
             units.update(stated)
             prices.append((row, text))
         return times, prices, sorted(units)
@@ -224,7 +234,8 @@ def _signed_amounts(
 ) -> list[int]:
     """Parse prices into millionths. A minus sign or parentheses mark a negative price."""
     currency = re.compile("|".join(map(re.escape, (unit.text, *unit.signs, "$"))), re.IGNORECASE)
-    signs, unsigned = [], []
+    signs = []
+    unsigned = []
     for row, cell in cells:
         text = currency.sub("", cell, count=1).strip()
         negative = _NEGATIVE.fullmatch(text)

@@ -88,7 +88,8 @@ class PriceTimes:
             self._stamps = self._rows.layout.stamps
         cells = self._with_ends_of_days(cells)
         if is_numbered := self._has_numbered_hours(cells):
-            times, is_end = self._numbered(cells), False
+            times = self._numbered(cells)
+            is_end = False
         else:
             times = self._whole(cells)
             is_end = self._is_end(times)
@@ -98,7 +99,9 @@ class PriceTimes:
     def _take_zone(self, names: set[str]) -> None:
         """Take the time zone from the first of these that names one: header, rows, title,
         `--zone`."""
-        rows, given, place = self._rows, self._zone, self._rows.place("time")
+        rows = self._rows
+        given = self._zone
+        place = self._rows.place("time")
         texts, in_rows = [place.label], "" if "" in names else ", ".join(sorted(names))
         if not place.is_unit_given:
             texts += [rows.place("date").label if self._has_dates else "", in_rows]

@@ -9,15 +9,28 @@ from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 _MARKETS: Final = (
-    "Europe/London", "Europe/Brussels", "Europe/Helsinki", "America/New_York", "America/Chicago",
-    "America/Denver", "America/Los_Angeles", "Australia/Sydney", "Pacific/Auckland", "Asia/Tokyo",
-)  # fmt: skip
+    "Europe/London",
+    "Europe/Brussels",
+    "Europe/Helsinki",
+    "America/New_York",
+    "America/Chicago",
+    "America/Denver",
+    "America/Los_Angeles",
+    "Australia/Sydney",
+    "Pacific/Auckland",
+    "Asia/Tokyo",
+)
 """The zones whose abbreviations are known without `--zone`."""
 
 _SYNONYMS: Final = {
-    "ET": "EST EDT", "EPT": "EST EDT", "CPT": "CST CDT", "MPT": "MST MDT", "PPT": "PST PDT",
-    "MEZ": "CET", "MESZ": "CEST",
-}  # fmt: skip
+    "ET": "EST EDT",
+    "EPT": "EST EDT",
+    "CPT": "CST CDT",
+    "MPT": "MST MDT",
+    "PPT": "PST PDT",
+    "MEZ": "CET",
+    "MESZ": "CEST",
+}
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
 """Time zone abbreviations that also stand for the zone's summer time, as in Nord Pool's files.
 Every other abbreviation means a fixed offset from UTC."""

@@ -105,7 +105,8 @@ async def read_bill(
     if not metered_wh:
         raise NotFound(f"cluster {cluster_id} has no final hour {period_of(epochs)}")
     hourly = prices.hourly(range(min(metered_wh), max(metered_wh) + 1))
-    hours, spec_from = [], epochs.stop
+    hours = []
+    spec_from = epochs.stop
     for epoch, energy_wh in metered_wh.items():
         if epoch < spec_from:
             spec, spec_from = await platform.registry.spec_at(cluster_id, epoch)

@@ -38,7 +38,8 @@ async def list_loans(run: Run, cluster_id: int) -> None:
 
     await run.platform.cluster(cluster_id)
     context = await _open(run, ZERO_ADDRESS)
-    reader, book = context.reader, context.book
+    reader = context.reader
+    book = context.book
     posted = book.open_offers(context.moment.time, cluster_id)
     offers = await reader.funded(posted, context.moment.at)
     loans = list(book.open_loans(cluster_id))
@@ -145,7 +146,8 @@ async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
 
     wallet, attestation = await wallet_attestation(*await _loan(run, cluster_id, borrower))
     if attestation is not None:
-        identity, text = run.platform.identity, f"Admit the loan wallet {wallet} of {borrower}."
+        identity = run.platform.identity
+        text = f"Admit the loan wallet {wallet} of {borrower}."
         message = attestation_message(run.platform.chain_id, identity.address, attestation)
         signature = run.sign(message, text)
         await run.send(

@@ -79,7 +79,8 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
     """Show the loan offers and open loans against a cluster's shares."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    cache, block = site.get(ShareLoanCache), reading.block
+    cache = site.get(ShareLoanCache)
+    block = reading.block
     known = reading.known(parse_id(cluster_id))
     cluster, offering, offers, value = await asyncio.gather(
         cluster_page(reading, known),
@@ -133,7 +134,8 @@ async def account_page(request: Request, address: str) -> Response:
     owner = parse_address(address, "address")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    cache, block = site.get(ShareLoanCache), reading.block
+    cache = site.get(ShareLoanCache)
+    block = reading.block
     loans = await cache.loans_of(block, owner)
     return site.page(
         "account_share_loans.html",
@@ -163,14 +165,14 @@ async def get_post_offer(
     cluster_id = _cluster_id(request)
     with typed():
         draft = lender_plans.LoanOfferDraft(
-            cluster_id,
-            parse_dollars(dollars, "The amount"),
-            parse_price(limit, "The limit a share"),
-            parse_rate(rate),
-            parse_whole(notice, "The notice", "day"),
-            parse_whole(hours, "The number of hours"),
-            parse_dollars(smallest.strip() or "0", "The smallest loan"),
-            parse_address(taker.strip(), "The borrower") if taker.strip() else None,
+            cluster_id=cluster_id,
+            amount_usd6=parse_dollars(dollars, "The amount"),
+            limit_usd6_per_share=parse_price(limit, "The limit a share"),
+            rate_bps=parse_rate(rate),
+            notice_days=parse_whole(notice, "The notice", "day"),
+            hours=parse_whole(hours, "The number of hours"),
+            min_usd6=parse_dollars(smallest.strip() or "0", "The smallest loan"),
+            taker=parse_address(taker.strip(), "The borrower") if taker.strip() else None,
         )
     return await next_step(request, await lender_plans.plan_offer(await _context(request), draft))
 

@@ -113,14 +113,16 @@ class ShareLoanAnswer(ListedShareLoan):
 
 
 def listed_offer(found: FundedLoanOffer) -> ListedShareLoanOffer:
-    offer, terms = found.offer, found.offer.terms
+    offer = found.offer
+    terms = found.offer.terms
     return ListedShareLoanOffer.from_record(
         terms, offer, found, offer_id=offer.id, limit_usd6=terms.limit_usd6_per_share
     )
 
 
 def listed_loan(found: LoanPosition) -> ListedShareLoan:
-    history, terms = found.history, found.history.offer.terms
+    history = found.history
+    terms = found.history.offer.terms
     return ListedShareLoan.from_record(
         found,
         history.id,

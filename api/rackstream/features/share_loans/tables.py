@@ -24,7 +24,8 @@ def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
     numbers(table, "dollars", "a share", "a year")
     table.add_column("terms", overflow="fold")
     for funded in offers:
-        offer, terms = funded.offer, funded.offer.terms
+        offer = funded.offer
+        terms = funded.offer.terms
         notes = [f"by {terms.maker}", f"until {utc(terms.expires_at)}"]
         notes.append(f"{terms.notice_days} days’ notice")
         if terms.reserved_for:
@@ -54,7 +55,8 @@ def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
 
 
 def value_table(value: ShareValue) -> Table:
-    table, trade = table_of("One share", "measure", "dollars"), value.last_trade
+    table = table_of("One share", "measure", "dollars")
+    trade = value.last_trade
     last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
     table.add_row("last trade of $1,000 or more", last)
     table.add_row("income of 30 days, at today’s rate", price(value.month_usd6))
@@ -63,7 +65,8 @@ def value_table(value: ShareValue) -> Table:
 
 
 def loan_table(position: LoanPosition) -> Table:
-    loan, terms = position.history, position.history.offer.terms
+    loan = position.history
+    terms = position.history.offer.terms
     table = table_of(f"Loan of {loan.id.borrower} in cluster {loan.id.cluster_id}", "", "")
     table.show_header = False
     for row in (

@@ -65,7 +65,8 @@ class ShareLoanTasks(TaskFinder):
         self, contract: ShareLoans, loan: LoanHistory, block: Block
     ) -> dict[str, Step]:
         """Find the transactions that are due for one loan, keyed by the task's purpose."""
-        min_usd6, simulate = self.context.min_usd6, self.context.simulate
+        min_usd6 = self.context.min_usd6
+        simulate = self.context.simulate
         if loan.is_released or loan.borrowed_usd6 < min_usd6:
             return {}
         name = f"{loan.id.cluster_id}/{loan.id.borrower}"

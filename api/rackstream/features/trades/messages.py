@@ -108,7 +108,8 @@ def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]
 def describe_order(order: Order, takes: Sequence[Take]) -> str:
     if not takes:
         return f"No offer to {'sell' if order.is_purchase else 'buy'} fits this order now."
-    units, usd6 = units_of(takes), cost_of(takes)
+    units = units_of(takes)
+    usd6 = cost_of(takes)
     return (
         f"In all you {'buy' if order.is_purchase else 'sell'} {share_count(units)} for"
         f" {cents(usd6)}, at an average of {_average(units, usd6)} a share."
@@ -137,7 +138,8 @@ def _average(units: int, usd6: int) -> str:
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:
     """Describe the total of an order while the user types it."""
-    units, usd6 = units_of(takes), cost_of(takes)
+    units = units_of(takes)
+    usd6 = cost_of(takes)
     text = describe_order(order, takes)
     if takes:
         got = share_count(units) if order.is_purchase else cents(usd6)

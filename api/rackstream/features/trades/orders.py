@@ -59,7 +59,8 @@ class Order:
         async for offer in offers:
             if not offer.id.hex().startswith(self.offer_id):
                 continue
-            terms, rest = offer.terms, self.rest(takes)
+            terms = offer.terms
+            rest = self.rest(takes)
             wanted = terms.shares_for(rest) if self.is_in_dollars else rest
             take = Take(offer, min(offer.covered, wanted))
             is_large_enough = take.cost_usd6 and take.units >= min(terms.min_shares, offer.left)

@@ -81,17 +81,18 @@ class TradePlanner:
         """Plan to post an offer. The maker must have the shares or dollars now."""
         _check_draft(draft)
         share = await self._traded_share(draft.cluster_id)
-        now, posted = await self._platform.now(), await self._posted()
+        now = await self._platform.now()
+        posted = await self._posted()
         offer = ShareOffer(
-            maker,
-            draft.taker or ZERO_ADDRESS,
-            ClusterId(draft.cluster_id),
-            draft.is_sale,
-            draft.shares,
-            draft.min_shares,
-            draft.price_usd6,
-            now + draft.hours * EPOCH_SECONDS,
-            len(posted) & UINT32_MAX,
+            maker=maker,
+            taker=draft.taker or ZERO_ADDRESS,
+            cluster_id=ClusterId(draft.cluster_id),
+            is_sale=draft.is_sale,
+            shares=draft.shares,
+            min_shares=draft.min_shares,
+            price_usd6=draft.price_usd6,
+            expires_at=now + draft.hours * EPOCH_SECONDS,
+            salt=len(posted) & UINT32_MAX,
         )
         if reason := await self._makers_obstacle(offer):
             raise TradeRefused(reason, value=draft.shares)
@@ -121,8 +122,10 @@ class TradePlanner:
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
         """Plan to take `units` of an offer. None takes all that is left of the offer."""
-        offer, now = await self._find(offer_id), await self._platform.now()
-        terms, units = offer.terms, offer.left if units is None else units
+        offer = await self._find(offer_id)
+        now = await self._platform.now()
+        terms = offer.terms
+        units = offer.left if units is None else units
         share = await self._traded_share(terms.cluster_id)
         funds = await self._offers.makers_funds(terms, NEXT_BLOCK)
         done_before = await self._taken_before(offer, taker)
@@ -156,10 +159,13 @@ class TradePlanner:
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
         """Plan a market order against the best offers. Returns the plan and its trades."""
-        cluster_id, in_words = order.cluster_id, price if order.is_in_dollars else share_count
+        cluster_id = order.cluster_id
+        in_words = price if order.is_in_dollars else share_count
         require_ranges(TradeRefused, ("amount", order.amount, 1, UINT64_MAX, in_words))
-        share, now = await self._traded_share(cluster_id), await self._platform.now()
-        book, quotes = await self._book(), await self._quotes(cluster_id, now)
+        share = await self._traded_share(cluster_id)
+        now = await self._platform.now()
+        book = await self._book()
+        quotes = await self._quotes(cluster_id, now)
         refusals: list[TradeRefused] = []
 
         async def accepts(take: Take, earlier: Sequence[Take]) -> bool:
@@ -209,7 +215,8 @@ class TradePlanner:
         Raises TradeRefused if a trade is no longer possible, if purchases and sales are mixed, or
         if sales span several clusters.
         """
-        book, now = await self._book(), await self._platform.now()
+        book = await self._book()
+        now = await self._platform.now()
         posted = [book.offers[key] for key in units if key in book.offers]
         found = await self._offers.covered([row for row in posted if row.is_open(now)], NEXT_BLOCK)
         takes = [Take(offer, units[offer.id]) for offer in found]
@@ -222,7 +229,9 @@ class TradePlanner:
     async def steps(self, taker: Address, takes: Sequence[Take], tag: bytes = b"") -> list[Step]:
         """Build an approval, if needed, and a step per trade. Each trade's calldata ends in
         `tag`."""
-        first, units, cost = takes[0].offer.terms, units_of(takes), cost_of(takes)
+        first = takes[0].offer.terms
+        units = units_of(takes)
+        cost = cost_of(takes)
         if first.is_sale:
             if cost > (held := await self._coin.balance_of(taker)):
                 text = f"The purchase costs {price(cost)}, and you have {price(held)}."
@@ -255,7 +264,8 @@ class TradePlanner:
         ]
         if not recent:
             return None
-        units, usd6 = sum(deal.shares for deal in recent), sum(deal.amount_usd6 for deal in recent)
+        units = sum(deal.shares for deal in recent)
+        usd6 = sum(deal.amount_usd6 for deal in recent)
         return (
             f"You have already {'bought' if order.is_purchase else 'sold'} {share_count(units)} of"
             f" this cluster for {cents(usd6)} since {utc(recent[0].time)}."
@@ -269,7 +279,8 @@ class TradePlanner:
         return Plan.of(action)
 
     async def _makers_obstacle(self, offer: ShareOffer) -> str | None:
-        maker, cost = offer.maker, offer.quote_usd6(offer.shares)
+        maker = offer.maker
+        cost = offer.quote_usd6(offer.shares)
         if not cost:
             return f"The price of {share_count(offer.shares)} comes to zero."
         if not offer.is_sale and cost > (held := await self._coin.balance_of(maker)):
@@ -468,8 +479,10 @@ class TradeCheck:
         return await money_obstacle(self._coin, self._seller, self._buyer)
 
     async def _obstacle(self, units: int) -> str | None:
-        terms, left = self._offer.terms, self._offer.left
-        cost, smallest = terms.quote_usd6(units), min(terms.min_shares, left)
+        terms = self._offer.terms
+        left = self._offer.left
+        cost = terms.quote_usd6(units)
+        smallest = min(terms.min_shares, left)
         if not units:
             return "The number of shares must be more than 0."
         if units > left:

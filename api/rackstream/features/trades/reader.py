@@ -124,12 +124,12 @@ class TradeBook:
     def after(self, events: Iterable[DecodedEvent], now: int) -> TradeBook:
         """A new book with these events applied. The last event happened at the second `now`."""
         book = TradeBook(
-            dict(self.offers),
-            Groups(self.standing),
-            Groups(self.trades),
-            dict(self.last_real),
-            Groups(self.parties),
-            Groups(self.bidders),
+            offers=dict(self.offers),
+            standing=Groups(self.standing),
+            trades=Groups(self.trades),
+            last_real=dict(self.last_real),
+            parties=Groups(self.parties),
+            bidders=Groups(self.bidders),
         )
         for cluster_id in {book._apply(event) for event in events}:
             standing = book.standing.edit(cluster_id)
@@ -216,7 +216,8 @@ class ShareOfferReader:
         offers = book.open_offers(now, cluster_id)
 
         async def quote(is_sale: bool) -> tuple[CoveredOffer | None, int | None]:
-            best, depth = None, 0
+            best = None
+            depth = 0
             async for offer in self.best_offers(offers, block, is_sale=is_sale):
                 best = best or offer
                 if await self._sets_prices(offer, block):
@@ -232,7 +233,8 @@ class ShareOfferReader:
 
     async def _sets_prices(self, offer: CoveredOffer, block: At) -> bool:
         """Whether the offer's minimum trade is small enough to count towards market prices."""
-        platform, terms = self._platform, offer.terms
+        platform = self._platform
+        terms = offer.terms
         if not (smallest := min(terms.min_shares, offer.left)):
             return True
         share = (await platform.registry.cluster(terms.cluster_id, block=block)).share
@@ -261,7 +263,8 @@ class ShareOfferReader:
 
     async def makers_funds(self, offer: ShareOffer, block: At) -> int:
         """How many shares (or dollars, for a buy offer) the market can transfer from the maker."""
-        platform, maker = self._platform, offer.maker
+        platform = self._platform
+        maker = offer.maker
         cluster = await platform.registry.cluster(offer.cluster_id, block=block)
         if cluster.share is None or cluster.status is ClusterStatus.RETIRED:
             return 0
@@ -332,7 +335,8 @@ def _rank(offer: CoveredOffer) -> tuple[int, ...]:
 
 
 def _trade(number: int, event: DecodedEvent, time: int) -> ShareTrade:
-    price, tx_hash = event.fields["priceUsd6PerShare"], event.log.tx_hash
+    price = event.fields["priceUsd6PerShare"]
+    tx_hash = event.log.tx_hash
     return record_of(
         ShareTrade, event.fields, number=number, price_usd6=price, time=time, tx_hash=tx_hash
     )

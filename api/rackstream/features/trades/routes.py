@@ -77,7 +77,8 @@ routes: Final = Routes(
 async def get_order(request: Request, address: str, takes: str = "") -> Response:
     """Return the next transaction of an order. The response lists the remaining trades in `takes`.
     The page sends that list back, so that only trades that the user has reviewed are made."""
-    taker, planner = parse_address(address, "address"), _planner(request)
+    taker = parse_address(address, "address")
+    planner = _planner(request)
     if takes:
         left = await planner.still_open(parse_takes(takes))
         plan = Plan(await planner.steps(taker, left))
@@ -91,9 +92,12 @@ async def get_order(request: Request, address: str, takes: str = "") -> Response
 @routes.wallet("/quote")
 async def get_quote(request: Request, address: str) -> Response:
     """Return an order's total while the user types. Does not check who may hold the shares."""
-    site, order = site_of(request), _order(request)
-    reading, trades = await site.get(ChainReader).since(since_block(request)), site.get(TradeCache)
-    cluster_id, taker = reading.known(order.cluster_id), parse_address(address, "address")
+    site = site_of(request)
+    order = _order(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    trades = site.get(TradeCache)
+    cluster_id = reading.known(order.cluster_id)
+    taker = parse_address(address, "address")
     quotes = await trades.quotes(reading.block, cluster_id)
     offers = await trades.best_offers(
         reading.block, cluster_id, is_sale=order.is_purchase, taker=taker
@@ -134,16 +138,17 @@ async def get_post_offer(
     taker: str = "",
 ) -> Response:
     """Return the transaction that posts an offer, or the token approval that must come first."""
-    maker, cluster_id = parse_address(address, "address"), parse_clusters(clusters)[0]
+    maker = parse_address(address, "address")
+    cluster_id = parse_clusters(clusters)[0]
     with typed():
         draft = OfferDraft(
-            cluster_id,
-            side == "sell",
-            parse_shares(shares, "The number of shares"),
-            parse_price(price, "The price"),
-            hours,
-            parse_shares(smallest.strip() or "0", "The smallest trade"),
-            parse_address(taker.strip(), "The other party") if taker.strip() else None,
+            cluster_id=cluster_id,
+            is_sale=side == "sell",
+            shares=parse_shares(shares, "The number of shares"),
+            price_usd6=parse_price(price, "The price"),
+            hours=hours,
+            min_shares=parse_shares(smallest.strip() or "0", "The smallest trade"),
+            taker=parse_address(taker.strip(), "The other party") if taker.strip() else None,
         )
     return await next_step(request, await _planner(request).post(maker, draft))
 

@@ -50,7 +50,8 @@ def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
 
 def price_cells(priced: PricedCluster) -> tuple[str, str]:
     """Format a share's price and its yearly yield as two table cells."""
-    usd6, found = priced.price_usd6, priced.share_yield
+    usd6 = priced.price_usd6
+    found = priced.share_yield
     if found is None:
         return price(usd6) if usd6 else "–", "–"
     unit = SECONDS_A_DAY if found.seconds >= SECONDS_A_DAY else EPOCH_SECONDS

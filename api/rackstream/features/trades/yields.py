@@ -96,7 +96,8 @@ class PricedCluster:
 
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
         """The yield at a share price. None without a price, or in the cluster's first hour."""
-        reading, now = self.cluster.reading, self.cluster.now
+        reading = self.cluster.reading
+        now = self.cluster.now
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):
             return None
@@ -104,12 +105,12 @@ class PricedCluster:
             return None
         assigned_usd6 = reading.income.holders_assigned - (self.earlier_usd6 or 0)
         return ShareYield(
-            max(assigned_usd6 - self.income.excluded_usd6, 0),
-            age if self.earlier_usd6 is None else PERIOD_SECONDS,
-            now,
-            reading.share.supply,
-            price_usd6,
-            reading.spec.depreciation_life_seconds - age,
+            income_usd6=max(assigned_usd6 - self.income.excluded_usd6, 0),
+            seconds=age if self.earlier_usd6 is None else PERIOD_SECONDS,
+            until=now,
+            supply=reading.share.supply,
+            price_usd6=price_usd6,
+            life_left_seconds=reading.spec.depreciation_life_seconds - age,
         )
 
 

@@ -54,7 +54,8 @@ async def waiting(run: Run, owner: Address | None) -> None:
     from rackstream.features.votes.reader import VoteReader
     from rackstream.features.votes.schemas import due_votes_answer
 
-    platform, owner = run.platform, owner or run.address
+    platform = run.platform
+    owner = owner or run.address
     block = await platform.client.block()
     ids = map(ClusterId, range(1, await platform.registry.cluster_count(block=block.number) + 1))
     found = await VoteReader(platform).waiting_for(owner, ids, block)
@@ -167,7 +168,8 @@ async def hand_over(run: Run, cluster_id: int) -> None:
     from rackstream.features.offerings.reader.vehicles import vehicle_of
     from rackstream.features.votes import plans
 
-    platform, sender = run.platform, run.address
+    platform = run.platform
+    sender = run.address
     await run.send(partial(plans.hand_over, platform, sender, cluster_id, run.deployer))
     vehicle = await vehicle_of(platform, cluster_id)
     if call := await plans.find_hand_over(platform, vehicle, cluster_id):

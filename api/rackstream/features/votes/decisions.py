@@ -99,7 +99,8 @@ class DecisionReader:
         if consent is None:
             return Decision("A call that cannot be decoded", (("Data", to_hex(data)),))
         target, inner, agrees = consent
-        call, debts = VehicleCall(target, inner), await debts_of(self.vehicle)
+        call = VehicleCall(target, inner)
+        debts = await debts_of(self.vehicle)
         words = describe_call(inner, target, debts)
         title = words.title if agrees else f"Object to this: {words.title}"
         if not is_open:
@@ -158,7 +159,8 @@ class DecisionReader:
 
     async def _spec_effect(self, new: ClusterSpec) -> str:
         old = await self._spec()
-        before, after = _max_yearly_cost_up(old), _max_yearly_cost_up(new)
+        before = _max_yearly_cost_up(old)
+        after = _max_yearly_cost_up(new)
         text = f"The running cost stays at most {dollars(after)} a year."
         if after != before:
             text = (
@@ -204,7 +206,8 @@ class DecisionReader:
         )
 
     async def _operator_effect(self) -> str:
-        waterfall, at = self.platform.waterfall, self.block.number
+        waterfall = self.platform.waterfall
+        at = self.block.number
         unpaid = (await waterfall.read("state", self.cluster_id, block=at)).operatorShortfall
         text = (
             "The running cost does not change: whoever operates is paid at most"
@@ -221,7 +224,8 @@ class DecisionReader:
         return dollars(totals.escrow_usd6)
 
     async def _spec(self) -> ClusterSpec:
-        epoch, registry = epoch_at(self.block.time), self.platform.registry
+        epoch = epoch_at(self.block.time)
+        registry = self.platform.registry
         return (await registry.spec_at(self.cluster_id, epoch, block=self.block.number))[0]
 
     async def _per_share(self, usd6: int) -> str:

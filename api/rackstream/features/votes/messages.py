@@ -82,7 +82,8 @@ def describe_proposal(proposal: Proposal) -> Iterator[str]:
 
 
 def describe_objection(due: DueObjection) -> str:
-    title, ready_at = calls.describe_call(due.call.data).title, due.call.ready_at
+    title = calls.describe_call(due.call.data).title
+    ready_at = due.call.ready_at
     if due.lapses_at:
         return (
             f"{title}. The holders’ objection lapses on {utc(due.lapses_at)}, and the call may be"
@@ -97,7 +98,8 @@ def describe_waiting(vote: Waiting) -> str:
     if isinstance(vote, DueObjection):
         command = f"vote propose {vote.cluster_id} --object {calls.short_id(vote.call.id)}"
         return f"Cluster {vote.cluster_id}: {describe_objection(vote)} Run `rackstream {command}`"
-    proposal, cluster_id = vote.proposal, vote.cluster_id
+    proposal = vote.proposal
+    cluster_id = vote.cluster_id
     titles = "; ".join(decision.title for decision in proposal.decisions)
     if vote.must_delegate:
         return (

@@ -91,7 +91,8 @@ async def delegate(platform: Platform, holder: Address, cluster_id: int, to: Add
             terms.append(f"You have no vote, since {EXCLUSIONS[own]}. Voters will see a warning.")
     now = await platform.now()
     for proposal in filter(lambda each: now <= each.ends_at and each.is_open, votes.proposals):
-        name, at = short_id(proposal.id), utc(proposal.snapshot_at)
+        name = short_id(proposal.id)
+        at = utc(proposal.snapshot_at)
         if now <= proposal.snapshot_at:
             terms.append(f"This counts for proposal {name}, whose snapshot is {at}.")
         else:
@@ -119,7 +120,8 @@ async def propose(
     votes, block = await read_votes(platform, cluster_id)
     seat = votes.seat
     calls = [_call_of(seat, each) for each in wanted]
-    targets, calldatas = [call.target for call in calls], [call.data for call in calls]
+    targets = [call.target for call in calls]
+    calldatas = [call.data for call in calls]
     for known in votes.proposals:
         is_same = known.proposer == proposer and list(known.calldatas) == calldatas
         if is_same and known.is_open:
@@ -148,7 +150,8 @@ async def cast(
 ) -> Plan:
     """Plan a vote on the proposal whose id begins with `prefix`. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
-    governor, proposal = votes.seat.governor, votes.find(prefix)
+    governor = votes.seat.governor
+    proposal = votes.find(prefix)
     if await governor.read("hasVoted", proposal.id, voter):
         raise VoteRefused(f"{voter} has voted on this proposal, and a vote is final", value=voter)
     await _require_state(governor, proposal, ProposalState.ACTIVE, "nobody can vote on it now")
@@ -170,7 +173,8 @@ async def cast(
 async def execute(platform: Platform, sender: Address, cluster_id: int, prefix: str) -> Plan:
     """Plan to execute a proposal that the holders have accepted. Raises NotFound, VoteRefused."""
     votes, _ = await read_votes(platform, cluster_id)
-    governor, proposal = votes.seat.governor, votes.find(prefix)
+    governor = votes.seat.governor
+    proposal = votes.find(prefix)
     if proposal.state is ProposalState.EXECUTED:
         return Plan(note="This proposal is already executed.")
     await _require_state(governor, proposal, ProposalState.SUCCEEDED, "it cannot be executed now")
@@ -199,7 +203,8 @@ async def hand_over(
 
     Raises Conflict if the offering is not settled, or if step 2 is tried before step 1.
     """
-    vehicle, reader = await vehicle_of(platform, cluster_id), VoteReader(platform)
+    vehicle = await vehicle_of(platform, cluster_id)
+    reader = VoteReader(platform)
     sponsor = await vehicle.sponsor()
     if await governance_of(vehicle) or await reader.is_governor(sponsor, vehicle, cluster_id):
         return Plan(note=f"The holders of cluster {cluster_id} already have a vote.")
@@ -210,7 +215,8 @@ async def hand_over(
             " the sponsor must answer more quickly than a vote can",
             value=state.name.lower(),
         )
-    related, epoch = platform.contract("RelatedParties"), epoch_at(await platform.now())
+    related = platform.contract("RelatedParties")
+    epoch = epoch_at(await platform.now())
     relation = await related.read("relationOf", cluster_id, sponsor)
     is_declared = relation.isDeclared and not relation.toEpoch
     call = await find_hand_over(platform, vehicle, cluster_id)
@@ -275,7 +281,8 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
     if await platform.get(Offering).state_of(seat.cluster_id) < OfferingState.SOLD:
         raise ContractReverted("HolderGovernor_SharesNotAllotted", {"clusterId": seat.cluster_id})
     await _require_vote(seat, proposer)
-    share, needed = seat.share, await seat.governor.read("proposalThreshold", block=NEXT_BLOCK)
+    share = seat.share
+    needed = await seat.governor.read("proposalThreshold", block=NEXT_BLOCK)
     if (votes := await share.read("getVotes", proposer)) >= needed:
         await _wait_until_counted(seat, proposer, needed)
         return None

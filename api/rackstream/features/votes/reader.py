@@ -217,7 +217,8 @@ class VoteReader:
         """Whether `account` is a genuine voting contract for this Vehicle. In old releases, the
         voting contract acts as the Vehicle's sponsor. The registrar does not verify a sponsor's
         code, so this method does."""
-        platform, key = self._platform, (account, vehicle.address)
+        platform = self._platform
+        key = (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)
             release = platform.releases.find_by_code(HolderGovernor.ABI, code)
@@ -259,8 +260,11 @@ class VoteReader:
         return sorted((vote for waiting in found for vote in waiting), key=_deadline)
 
     async def _read_proposal(self, seat: Seat, created: DecodedEvent, block: Block) -> Proposal:
-        governor, fields, at = seat.governor, created.fields, block.number
-        proposal_id, snapshot_at = fields["proposalId"], fields["voteStart"]
+        governor = seat.governor
+        fields = created.fields
+        at = block.number
+        proposal_id = fields["proposalId"]
+        snapshot_at = fields["voteStart"]
         state, ends_at, (against, in_favour, abstentions) = await asyncio.gather(
             governor.state(proposal_id, block=at),
             governor.read("proposalDeadline", proposal_id, block=at),
@@ -273,27 +277,30 @@ class VoteReader:
         words = DecisionReader(self._platform, seat.cluster_id, seat.vehicle, block)
         is_open = state in _OPEN
         return Proposal(
-            proposal_id,
-            fields["proposer"],
-            fields["description"],
-            fields["targets"],
-            fields["calldatas"],
-            snapshot_at,
-            ends_at,
-            state,
-            in_favour,
-            against,
-            abstentions,
-            quorum,
-            [await words.read(data, is_open=is_open) for data in fields["calldatas"]],
-            await self._related_delegations(seat, snapshot_at, block) if is_open else (),
+            id=proposal_id,
+            proposer=fields["proposer"],
+            description=fields["description"],
+            targets=fields["targets"],
+            calldatas=fields["calldatas"],
+            snapshot_at=snapshot_at,
+            ends_at=ends_at,
+            state=state,
+            votes_for=in_favour,
+            votes_against=against,
+            abstentions=abstentions,
+            quorum=quorum,
+            decisions=[await words.read(data, is_open=is_open) for data in fields["calldatas"]],
+            related_delegations=await self._related_delegations(seat, snapshot_at, block)
+            if is_open
+            else (),
         )
 
     async def _related_delegations(
         self, seat: Seat, snapshot_at: int, block: Block
     ) -> list[RelatedDelegation]:
         """Find the delegations by related parties that were in force at a proposal's snapshot."""
-        events, at = self._followed(seat.share, "DelegateChanged"), block.number
+        events = self._followed(seat.share, "DelegateChanged")
+        at = block.number
         delegates = {
             event.fields["delegator"]: event.fields["toDelegate"]
             for event in await events.until(at)
@@ -324,8 +331,11 @@ def _deadline(due: Waiting) -> int:
 
 
 async def _waiting_for(account: Address, votes: Votes, block: Block) -> list[Waiting]:
-    seat, at, due = votes.seat, block.number, list(votes.due_objections(block.time))
-    governor, share = seat.governor, seat.share
+    seat = votes.seat
+    at = block.number
+    due = list(votes.due_objections(block.time))
+    governor = seat.governor
+    share = seat.share
     waiting: list[Waiting] = [*due] if due and await share.balance_of(account, block=at) else []
     pending = [each for each in votes.proposals if each.state is ProposalState.PENDING]
     if (

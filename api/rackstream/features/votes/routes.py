@@ -55,11 +55,13 @@ async def votes_page(
     The page does not offer actions that `voter` has already taken."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    number, loans = reading.known(parse_id(cluster_id)), site.get(LoanCache)
+    number = reading.known(parse_id(cluster_id))
+    loans = site.get(LoanCache)
     found = await loans.loans(reading, number)
     debts = found.debts_usd6 if found else {}
     pending = await loans.pending_calls(reading, number)
-    votes, own = await site.get(VoteReader).votes(number, reading.block), None
+    votes = await site.get(VoteReader).votes(number, reading.block)
+    own = None
     if votes and voter:
         own = await read_voter(votes, parse_address(voter, "for"), reading.block.number)
     return site.page(
@@ -163,7 +165,8 @@ async def get_votes(request: Request, cluster_id: ClusterIdPath) -> VotesAnswer:
 @routes.api("/v1/portfolio/{address}/votes", "List a holder's open votes", 400)
 async def get_due_votes(request: Request, address: AddressPath) -> DueVotesAnswer:
     """Returns the proposals for which an address has yet to delegate or to vote."""
-    site, owner = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    owner = parse_address(address, "address")
     reading = await site.get(ChainReader).latest()
     held = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
     ids = [row.cluster.reading.id for row in held.rows]

@@ -43,7 +43,8 @@ class VoteTasks(TaskFinder):
         votes = await self._votes.votes(cluster_id, block)
         if votes is None:
             return []
-        tasks, objections = [], list(votes.due_objections(block.time))
+        tasks = []
+        objections = list(votes.due_objections(block.time))
         self._due.labels(cluster_id).set(len(objections))
         warnings += map(describe_waiting, objections)
         # The oldest first, so that a later vote on the same call prevails.

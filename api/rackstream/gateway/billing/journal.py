@@ -76,7 +76,8 @@ class Journal:
         clock = asyncio.get_running_loop()
         while True:
             await self._wake.wait()
-            batch, self._waiting = self._waiting[:_MAX_ENTRIES], self._waiting[_MAX_ENTRIES:]
+            batch = self._waiting[:_MAX_ENTRIES]
+            self._waiting = self._waiting[_MAX_ENTRIES:]
             interval = min(len(batch) * _INTERVAL_SECONDS_AN_ENTRY, _MAX_INTERVAL_SECONDS)
             self._writing, next_at = batch, clock.time() + interval
             if not self._waiting:
@@ -101,7 +102,8 @@ class Journal:
         # Customers see this message, so the cause goes only to the log.
         self.failure = StoreUnavailable("the gateway cannot record charges; its operator must act")
         self._wake.clear()
-        batch, self._waiting = batch + self._waiting, []
+        batch = batch + self._waiting
+        self._waiting = []
         for _, written in batch:
             if not written.done():
                 written.set_exception(self.failure)

@@ -108,7 +108,8 @@ class Claim:
 
     def release(self) -> None:
         """Let the next request with the same `name` proceed. Calling this again has no effect."""
-        turn, self._turn = self._turn, None
+        turn = self._turn
+        self._turn = None
         if turn is not None:
             self._answers.end(self.name, turn)
 
@@ -186,7 +187,8 @@ class RecentAnswers:
 
     def add_served(self, name: RequestName) -> None:
         """Record that a request is being served, and drop expired records."""
-        now, receipt_id = self._now(), name.receipt_id
+        now = self._now()
+        receipt_id = name.receipt_id
         self._payers[name.payer] = now
         self.served[receipt_id] = now
         self.served.move_to_end(receipt_id)

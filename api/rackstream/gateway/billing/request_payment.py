@@ -98,16 +98,16 @@ class ReceiptWriter:
     ) -> StoredReceipt:
         leaf = receipt.message(self.gateway_domain).struct_hash
         return StoredReceipt(
-            receipt.id,
-            receipt.payer,
-            receipt.key,
-            work,
-            receipt.charge_usd6,
-            receipt.served_at,
-            receipt_content(receipt),
-            leaf,
-            self.signer.sign(self.gateway_domain.digest(leaf)),
-            is_open,
+            id=receipt.id,
+            payer=receipt.payer,
+            key=receipt.key,
+            work=work,
+            charge_usd6=receipt.charge_usd6,
+            served_at=receipt.served_at,
+            content=receipt_content(receipt),
+            hash=leaf,
+            signature=self.signer.sign(self.gateway_domain.digest(leaf)),
+            is_open=is_open,
             is_cut_off=None if is_open else is_cut_off,
         )
 

@@ -34,7 +34,8 @@ class RecentRequests:
     def report(self, now: float) -> list[int]:
         """Return the request count of each partition. Older requests have less weight."""
         seconds = 0.0 if self._aged_at is None else now - self._aged_at
-        factor, self._aged_at = 0.5 ** (seconds / HALF_LIFE_SECONDS), now
+        factor = 0.5 ** (seconds / HALF_LIFE_SECONDS)
+        self._aged_at = now
         self.counts = [count * factor for count in self.counts]
         return [int(count) for count in self.counts[:PAYER_PARTITIONS]]
 
@@ -66,7 +67,8 @@ class Balance:
     def to_release(self, process: int, movable: Callable[[], Iterable[int]]) -> set[int]:
         """Choose which of the `movable` partitions to release. The process keeps at least the mean
         load."""
-        excess, chosen = self._work[process] - self._mean, set[int]()
+        excess = self._work[process] - self._mean
+        chosen = set[int]()
         if excess < max(self._tolerated, 1):
             return chosen
         for number in self._heaviest_first(movable()):
@@ -78,7 +80,8 @@ class Balance:
 
     def to_claim(self, process: int) -> set[int]:
         """Choose the free partitions that a process should claim."""
-        work, chosen = dict(self._work), set[int]()
+        work = dict(self._work)
+        chosen = set[int]()
         for number in self._heaviest_first(self._free):
             _, least = min((weight, process) for process, weight in work.items())
             work[least] += self._weights[number]

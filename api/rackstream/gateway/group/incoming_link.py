@@ -65,7 +65,8 @@ class IncomingLink(Link):
                 exchange.end()
 
     async def _answer(self, number: int, head: list[bytes]) -> None:
-        exchange, outcome = self._exchanges[number], Kind.FAILED
+        exchange = self._exchanges[number]
+        outcome = Kind.FAILED
         try:
             partition, method, path, query, scheme, client, *headers = head
             scope = {
@@ -105,7 +106,8 @@ class _Exchange:
         self.ended = ended
 
     async def receive(self) -> Message:
-        body, self._body = self._body, None
+        body = self._body
+        self._body = None
         if body is not None:
             return {"type": "http.request", "body": body}
         await asyncio.shield(self.ended)

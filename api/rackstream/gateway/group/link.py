@@ -98,7 +98,8 @@ class Link(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._silent_pings = 0
-        incoming, at = self._incoming, 0
+        incoming = self._incoming
+        at = 0
         incoming += data
         while (head_at := at + _FRAME.size) <= len(incoming):
             kind, number, head_bytes, body_bytes = _FRAME.unpack_from(incoming, at)
@@ -111,6 +112,7 @@ class Link(asyncio.Protocol):
         del incoming[:at]
 
     def _flush(self) -> None:
-        frames, self._outgoing = self._outgoing, []
+        frames = self._outgoing
+        self._outgoing = []
         if not self.transport.is_closing():
             self.transport.write(b"".join(frames))

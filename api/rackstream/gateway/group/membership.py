@@ -122,7 +122,8 @@ class Membership:
             self._is_leading.set()
 
     async def _evict(self, processes: Sequence[Process]) -> bool:
-        now, has_evicted = asyncio.get_running_loop().time(), False
+        now = asyncio.get_running_loop().time()
+        has_evicted = False
         self._absent_since = {
             member.id: self._absent_since.get(member.id, now)
             for member in processes

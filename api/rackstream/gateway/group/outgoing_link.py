@@ -82,12 +82,19 @@ class OutgoingLink(Link):
         the response is incomplete. The other process may have served the request despite that
         error.
         """
-        number, reply, closed = next(self._numbers), _Reply(), scope[CLOSED]
+        number = next(self._numbers)
+        reply = _Reply()
+        closed = scope[CLOSED]
         client = scope["client"][0] if scope.get("client") else "unknown"
         head = (
-            b"%d" % partition, scope["method"].encode(), scope["raw_path"], scope["query_string"],
-            scope["scheme"].encode(), client.encode(), *chain.from_iterable(scope["headers"]),
-        )  # fmt: skip
+            b"%d" % partition,
+            scope["method"].encode(),
+            scope["raw_path"],
+            scope["query_string"],
+            scope["scheme"].encode(),
+            client.encode(),
+            *chain.from_iterable(scope["headers"]),
+        )
         self.send(Kind.REQUEST, number, head, body)
         self._replies[number] = reply
         closed.add_done_callback(reply.client_left)
@@ -113,7 +120,8 @@ class OutgoingLink(Link):
                 await reply.waiter
             kind, head, body = reply.frames.popleft()
             if kind == Kind.START:
-                status, headers = int(head[0]), headers_of(head[1:])
+                status = int(head[0])
+                headers = headers_of(head[1:])
                 await send({"type": "http.response.start", "status": status, "headers": headers})
             elif kind == Kind.PART:
                 await send({"type": "http.response.body", "body": body, "more_body": True})

@@ -90,7 +90,8 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
     usage = answer.get("usage")
     if not isinstance(usage, Mapping):
         return None
-    prompt, completion = usage.get("prompt_tokens"), usage.get("completion_tokens")
+    prompt = usage.get("prompt_tokens")
+    completion = usage.get("completion_tokens")
     # Embeddings have no output tokens.
     numbers = [prompt, 0 if completion is None else completion]
     for number in numbers:
@@ -228,7 +229,8 @@ def _message(shape: object) -> tuple[str | None, str | None]:
     if isinstance(error, str):
         return error, shape.get("error_type")
     fields = error if isinstance(error, Mapping) else shape
-    message, kind = fields.get("message", fields.get("detail")), fields.get("type")
+    message = fields.get("message", fields.get("detail"))
+    kind = fields.get("type")
     if isinstance(message, list):
         message = "; ".join(map(_invalid_field, message))
     return (

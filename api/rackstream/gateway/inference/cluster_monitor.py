@@ -56,7 +56,8 @@ async def require_stated(
 ) -> None:
     """Check a signed model statement against the ModelRegistry. Raises ConfigurationError if its
     signer or weights differ from the registered ones."""
-    statement, domain = signed.statement, model_domain(chain_id, models.address)
+    statement = signed.statement
+    domain = model_domain(chain_id, models.address)
     try:
         signed.verify(domain, *await models.owner_and_weights(statement.model_id))
     except ContractReverted:

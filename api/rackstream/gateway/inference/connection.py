@@ -43,7 +43,8 @@ class WhileConnected:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         assert task is not None
         has_left = self._watcher.done()
         self._timer.cancel()

@@ -64,8 +64,15 @@ TOKENIZERS: Final[Mapping[str, CountTokens]] = {"rackstream-ngram": count_tokens
 
 _FLEET_KEYS: Final = ("quotes", "upstreams", "statements")
 _UPSTREAM_KEYS: Final = (
-    "clusterId", "url", "slots", "gpus", "models", "tokenizer", "templateTokens", "apiKeyFile",
-)  # fmt: skip
+    "clusterId",
+    "url",
+    "slots",
+    "gpus",
+    "models",
+    "tokenizer",
+    "templateTokens",
+    "apiKeyFile",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +177,9 @@ class Fleet:
         for served in other._served():
             new = served.upstream
             server = known.get((served.cluster_id, new.url), new)
-            server.slots, server.headers, server.gpu_ids = new.slots, new.headers, new.gpu_ids
+            server.slots = new.slots
+            server.headers = new.headers
+            server.gpu_ids = new.gpu_ids
             server.is_leased = new.is_leased
             served_models.append(replace(served, upstream=server))
         self._fill(served_models, other.statements.values())
@@ -246,7 +255,8 @@ class Fleet:
         # A cluster's servers share its quote and its load.
         prices: dict[ClusterId, tuple[Price, Price, int]] = {}
         for served in served_models:
-            quote, server = served.quote, served.upstream
+            quote = served.quote
+            server = served.upstream
             cluster_id = quote.cluster_id
             health = self.health.get(cluster_id)
             if health is None or not health.is_live or server.is_leased:
@@ -337,7 +347,8 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
     found = dict[str, SignedModelStatement]()
     for entry in _list(content, "statements"):
         signed = SignedModelStatement.from_json(entry)
-        name, owner = signed.statement.name, signed.statement.owner
+        name = signed.statement.name
+        owner = signed.statement.owner
         if name in found:
             raise InvalidInput(f"there are two statements about {name!r}")
         for offer in quotes:
@@ -353,7 +364,8 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
 def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedModel]:
     fields = _object(entry, "upstream")
     cluster_id = ClusterId(parse_uint(fields.get("clusterId"), "clusterId", UINT32_MAX))
-    url, models = fields.get("url"), _object(fields.get("models"), "models")
+    url = fields.get("url")
+    models = _object(fields.get("models"), "models")
     if not isinstance(url, str) or not url.startswith(("http://", "https://")):
         raise InvalidInput("an upstream's url must begin with http:// or https://")
     slots = parse_slots(fields.get("slots"))

@@ -77,7 +77,8 @@ def arranged(given: list[Fields]) -> list[Fields]:
     """
     messages: list[Fields] = []
     for message in given:
-        role, last = message["role"], messages[-1]["role"] if messages else None
+        role = message["role"]
+        last = messages[-1]["role"] if messages else None
         if role == "system" and last not in (None, "system"):
             role = "tool" if last == "tool" else "user"
             text = f"<system-reminder>\n{message['content']}\n</system-reminder>"
@@ -95,7 +96,8 @@ def mend(messages: list[Fields]) -> None:
     """Replace the parts of earlier messages that servers reject: content other than text, and tool
     call arguments that are not a JSON object, for example because they were cut off."""
     for number, message in enumerate(messages):
-        content, calls = message.get("content"), message.get("tool_calls")
+        content = message.get("content")
+        calls = message.get("tool_calls")
         if isinstance(content, list) and not all(_is_text(part) for part in content):
             is_new = message.get("role") == "user" and number == len(messages) - 1
             is_new = is_question(messages[-2:-1], is_new)

@@ -86,9 +86,18 @@ class _Choice:
     """Accumulates the output and the reported token count of one choice in an answer."""
 
     __slots__ = (
-        "bytes", "calls", "chars", "count", "counted", "finish_reason", "has_reasoning", "pieces",
-        "prompt", "reported", "texts",
-    )  # fmt: skip
+        "bytes",
+        "calls",
+        "chars",
+        "count",
+        "counted",
+        "finish_reason",
+        "has_reasoning",
+        "pieces",
+        "prompt",
+        "reported",
+        "texts",
+    )
 
     def __init__(self, prompt: int, count: CountTokens | None) -> None:
         self.prompt = prompt
@@ -143,11 +152,22 @@ class Meter:
     """
 
     __slots__ = (
-        "_cached", "_choices", "_count", "_finished", "_has_tools", "_inputs", "_is_counted",
+        "_cached",
+        "_choices",
+        "_count",
+        "_finished",
+        "_has_tools",
+        "_inputs",
+        "_is_counted",
         "_is_whole",
-        "_max_usage", "_may_have_no_text", "_prompt", "_prompt_tokens", "_template_tokens",
-        "_total", "has_begun",
-    )  # fmt: skip
+        "_max_usage",
+        "_may_have_no_text",
+        "_prompt",
+        "_prompt_tokens",
+        "_template_tokens",
+        "_total",
+        "has_begun",
+    )
 
     def __init__(
         self,
@@ -205,7 +225,8 @@ class Meter:
 
     def take_input(self, tokens: int) -> None:
         """Record an input token count that was queried separately from the answer."""
-        self._prompt_tokens, self._total = max(tokens, self._counted_prompt()), None
+        self._prompt_tokens = max(tokens, self._counted_prompt())
+        self._total = None
 
     def take_event(self, event: Mapping[str, Any]) -> None:
         """Add one event of a stream. Raises UpstreamFault if its usage is malformed, or
@@ -217,7 +238,8 @@ class Meter:
         if not choices:
             # vLLM, SGLang, TGI and Ollama report the usage of all choices at the end; llama.cpp
             # that of each choice when it has finished.
-            choices, self._finished = self._finished, []
+            choices = self._finished
+            self._finished = []
         self._report(usage, choices or list(self._choices.values()))
 
     def _take_choices(self, answer: Mapping[str, Any]) -> list[_Choice]:
@@ -295,12 +317,14 @@ class Meter:
         return Usage(tokens, min(output, limit, self._max_usage.output), cached)
 
     def _input(self) -> int:
-        claimed, limit = sum(self._inputs.values()), self._max_usage.input
+        claimed = sum(self._inputs.values())
+        limit = self._max_usage.input
         if any(choice.prompt not in self._inputs for choice in self._choices.values()):
             # The server has not reported the input of every prompt.
             return min(max(claimed, self._counted_prompt()), limit)
         if self._count is not None and claimed > self._counted_prompt():
-            prompt, count = self._prompt, self._count
+            prompt = self._prompt
+            count = self._count
             texts = prompt.min_tokens(count) if self._is_counted else self._counted_prompt()
             limit = min(limit, texts + prompt.max_added(count) + self._template_tokens)
         return min(claimed, limit)

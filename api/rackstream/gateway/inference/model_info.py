@@ -75,7 +75,8 @@ class ModelInfo:
     async def run(self) -> None:
         while True:
             self._fleet_changed.clear()
-            models, statements = self._fleet.models, self._fleet.statements
+            models = self._fleet.models
+            statements = self._fleet.statements
             every = {_key(served): served for same in models.values() for served in same}
             stated = {
                 _key(served): served for name in statements for served in models.get(name, ())
@@ -165,7 +166,8 @@ class ModelInfo:
                 return prompt.ids
             if len(prompt.texts) > 1 or prompt.ids:
                 return None
-        clock, name = asyncio.get_running_loop(), _name(request)
+        clock = asyncio.get_running_loop()
+        name = _name(request)
         counted_at, counted = self._counts.pop(name, (0.0, None))
         if counted is None or clock.time() > counted_at + OFFER_SECONDS:
             counted = await self._ask(served, request)
@@ -176,7 +178,8 @@ class ModelInfo:
         return counted
 
     async def _ask(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        key, now = _key(served), asyncio.get_running_loop().time()
+        key = _key(served)
+        now = asyncio.get_running_loop().time()
         known = self._known.get(key)
         if known is None or now < self._uncounted_until.get(key, 0.0):
             return None
@@ -210,14 +213,16 @@ class ModelInfo:
                     weights = await read_weights(ask, served.upstream_model)
             except (UpstreamUnavailable, TimeoutError):
                 # The server may restart with other weights.
-                weights, pause = None, _RETRY_SECONDS
+                weights = None
+                pause = _RETRY_SECONDS
             self._weights[_key(served)] = weights
             await asyncio.sleep(pause)
 
     async def _learn(self, served: ServedModel) -> Report | None:
         """Refresh the cached report about a model. Values that the server omits, for example after
         unloading the model, keep their earlier value."""
-        key, ask = _key(served), partial(self._upstreams.ask, served.upstream)
+        key = _key(served)
+        ask = partial(self._upstreams.ask, served.upstream)
         try:
             async with asyncio.timeout(_LEARN_SECONDS):
                 report = await read_report(ask, served.upstream_model)

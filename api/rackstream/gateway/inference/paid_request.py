@@ -327,12 +327,17 @@ class PaidInference:
             if request.is_stream:
                 await payment.begin(work)
                 return StreamedAnswer(
-                    answer, meter, payment, receipt, answer_format,
-                    self.metrics, self.clock,
+                    answer=answer,
+                    meter=meter,
+                    payment=payment,
+                    receipt=receipt,
+                    answer_format=answer_format,
+                    metrics=self.metrics,
+                    clock=self.clock,
                     cached_price=served.quote.cached_input,
                     count_input=partial(self.model_info.count_paid_input, served, request),
                     free_slot=partial(self.slots.release, served.upstream),
-                )  # fmt: skip
+                )
         except BaseException:
             answer.close()
             raise
@@ -381,7 +386,8 @@ class PaidInference:
         salt: str | None,
     ) -> tuple[str, bytes]:
         """Build the path and body for the model server, limiting the answer to `tokens` tokens."""
-        info, model = self.model_info, served.upstream_model
+        info = self.model_info
+        model = served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS and info.runs(served, Software.OLLAMA):
             return ollama.EMBED_PATH, ollama.embed_question(request, model)
         # These servers accept any limit. Without one, they may write past the context's end.
@@ -396,7 +402,8 @@ class PaidInference:
 
     def _probe(self, request: InferenceRequest, served: ServedModel) -> tuple[str, bytes]:
         """Build the path and body of a minimal request that tests whether the server works."""
-        report, model = self.model_info.report(served), served.upstream_model
+        report = self.model_info.report(served)
+        model = served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS or (report and report.kind is Kind.EMBEDDING):
             return probe(Kind.EMBEDDING, model)
         if request.endpoint is Endpoint.COMPLETIONS:

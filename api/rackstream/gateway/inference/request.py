@@ -66,23 +66,56 @@ _PROMPTS: Final = {
 # These fields are forwarded, and the model may read them besides the prompt.
 _MODEL_INPUT: Final = frozenset(
     {
-        "tools", "tool_choice", "functions", "function_call", "response_format", "suffix",
-        "chat_template_kwargs", "documents", "reasoning_effort", "reasoning", "thinking",
-        "structured_outputs", "guided_json", "guided_regex", "guided_choice", "guided_grammar",
-        "json_schema", "grammar", "regex", "ebnf",
+        "tools",
+        "tool_choice",
+        "functions",
+        "function_call",
+        "response_format",
+        "suffix",
+        "chat_template_kwargs",
+        "documents",
+        "reasoning_effort",
+        "reasoning",
+        "thinking",
+        "structured_outputs",
+        "guided_json",
+        "guided_regex",
+        "guided_choice",
+        "guided_grammar",
+        "json_schema",
+        "grammar",
+        "regex",
+        "ebnf",
     }
-)  # fmt: skip
+)
 
 # These fields are forwarded. They only affect which tokens the model chooses.
 _SAMPLING: Final = frozenset(
     {
-        "temperature", "top_p", "top_k", "min_p", "stop", "seed", "presence_penalty",
-        "frequency_penalty", "repetition_penalty", "repeat_penalty", "logit_bias", "logprobs",
-        "top_logprobs", "parallel_tool_calls", "ignore_eos", "min_tokens", "stop_token_ids",
-        "bad_words", "thinking_token_budget", "truncate_prompt_tokens",
-        "add_generation_prompt", "continue_final_message",
+        "temperature",
+        "top_p",
+        "top_k",
+        "min_p",
+        "stop",
+        "seed",
+        "presence_penalty",
+        "frequency_penalty",
+        "repetition_penalty",
+        "repeat_penalty",
+        "logit_bias",
+        "logprobs",
+        "top_logprobs",
+        "parallel_tool_calls",
+        "ignore_eos",
+        "min_tokens",
+        "stop_token_ids",
+        "bad_words",
+        "thinking_token_budget",
+        "truncate_prompt_tokens",
+        "add_generation_prompt",
+        "continue_final_message",
     }
-)  # fmt: skip
+)
 
 # These fields can make a model write tokens without text, such as the end of the sequence.
 _TEXTLESS: Final = ("logit_bias", "ignore_eos")
@@ -93,10 +126,16 @@ _FORWARDED: Final = _MODEL_INPUT | _SAMPLING | _EMBEDDING
 
 _UNPRICED: Final = frozenset(
     {
-        "audio", "web_search_options", "prompt_embeds", "input_ids", "chat_template",
-        "use_beam_search", "echo", "prompt_logprobs",
+        "audio",
+        "web_search_options",
+        "prompt_embeds",
+        "input_ids",
+        "chat_template",
+        "use_beam_search",
+        "echo",
+        "prompt_logprobs",
     }
-)  # fmt: skip
+)
 """Fields that request unpriced or uncounted input or output. A request with one is rejected,
 because ignoring the field would change the answer."""
 
@@ -106,11 +145,23 @@ _ONLY_WITH_TOOLS: Final = frozenset({"tools", "tool_choice", "parallel_tool_call
 
 _RENDERER_ARGUMENTS: Final = frozenset(
     {
-        "chat_template", "messages", "conversation", "tools", "documents", "tokenize", "padding",
-        "truncation", "max_length", "return_tensors", "return_dict", "tokenizer_kwargs",
-        "add_generation_prompt", "continue_final_message", "return_assistant_tokens_mask",
+        "chat_template",
+        "messages",
+        "conversation",
+        "tools",
+        "documents",
+        "tokenize",
+        "padding",
+        "truncation",
+        "max_length",
+        "return_tensors",
+        "return_dict",
+        "tokenizer_kwargs",
+        "add_generation_prompt",
+        "continue_final_message",
+        "return_assistant_tokens_mask",
     }
-)  # fmt: skip
+)
 """Names that `chat_template_kwargs` must not set. On some servers, they would let a customer pass
 unbilled messages or replace the template."""
 
@@ -170,13 +221,17 @@ class InferenceRequest:
             raise Malformed("body", body[:100], "an object")
         _require_priced(fields)
         client_salt = fields.get(CACHE_SALT)
-        response, is_message = None, endpoint is Endpoint.MESSAGES
+        response = None
+        is_message = endpoint is Endpoint.MESSAGES
         ignored: Sequence[str] = ()
         if endpoint is Endpoint.RESPONSES:
             response = ResponseRequest.parse(fields, _FORWARDED)
-            endpoint, fields, ignored = Endpoint.CHAT, response.chat, response.tools.ignored
+            endpoint = Endpoint.CHAT
+            fields = response.chat
+            ignored = response.tools.ignored
         elif is_message:
-            endpoint, (fields, ignored) = Endpoint.CHAT, to_chat(fields)
+            endpoint = Endpoint.CHAT
+            fields, ignored = to_chat(fields)
         model = fields.get("model")
         if not isinstance(model, str) or not 0 < len(model) <= MAX_MODEL_CHARS:
             raise Malformed("model", model, "a model's name")
@@ -193,7 +248,8 @@ class InferenceRequest:
         if endpoint is Endpoint.EMBEDDINGS:
             if stream:
                 raise Incoherent("embeddings cannot be streamed", value=stream)
-            answers, max_tokens = 1, 0
+            answers = 1
+            max_tokens = 0
         else:
             n = _number(fields, ("n",), MAX_ANSWERS) or 1
             answers = prompts * n
@@ -211,16 +267,16 @@ class InferenceRequest:
         given_input = [fields[name] for name in _MODEL_INPUT & fields.keys()]
         context = [to_json(value).decode() for value in given_input if value is not None]
         return cls(
-            endpoint,
-            body,
-            model,
-            stream,
-            max_tokens,
-            answers,
-            bool(options.get("include_usage")),
-            _prompt(parts, context, n),
-            fields,
-            response,
+            endpoint=endpoint,
+            body=body,
+            model=model,
+            is_stream=stream,
+            max_tokens=max_tokens,
+            answers=answers,
+            wants_usage=bool(options.get("include_usage")),
+            prompt=_prompt(parts, context, n),
+            fields=fields,
+            response=response,
             is_message=is_message,
             ignored_tools=ignored,
             client_salt=client_salt,

@@ -110,7 +110,9 @@ class StreamedAnswer:
 
         Events are metered only just before sending, so that unsent output is never charged.
         """
-        waiting, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        waiting = self._waiting
+        self._waiting = []
+        self._waiting_bytes = 0
         self._taken.set()
         piece = bytearray()
         for data in waiting:
@@ -155,7 +157,8 @@ class StreamedAnswer:
         if is_open:
             # Servers report cached tokens last, and a recorded charge must not fall.
             usage = usage._replace(cached=usage.input)
-        answer_hash, now = Digest(self._hash.digest()), self._clock.now()
+        answer_hash = Digest(self._hash.digest())
+        now = self._clock.now()
         self.receipt = charged(self._uncharged, usage, self._cached_price, answer_hash, now)
         await self._payment.record(
             self.receipt, is_open=is_open, is_cut_off=not (is_open or self._is_whole)

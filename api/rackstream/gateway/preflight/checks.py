@@ -123,7 +123,8 @@ async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
     gas_cost = GasCost(client, settings.coin_price_usd)
     least = MinimumAmounts(gas_cost, settings.fixed_collect_least_usd6, settings.x402_least_usd6)
     await least.refresh()
-    collection, x402 = collection_cost_usd6(gas_cost, USUAL_VOUCHERS), x402_cost_usd6(gas_cost)
+    collection = collection_cost_usd6(gas_cost, USUAL_VOUCHERS)
+    x402 = x402_cost_usd6(gas_cost)
     least_usd6 = least.collection_usd6(USUAL_VOUCHERS)
     text = (
         f"at ${settings.coin_price_usd:,} for the chain's coin ({_PREFIX}COIN_USD), a collection"

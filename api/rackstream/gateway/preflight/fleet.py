@@ -63,7 +63,8 @@ async def clusters(
 async def _cluster(
     fleet: Fleet, registry: ClusterRegistry, authority: Authority, cluster_id: ClusterId
 ) -> Finding:
-    subject, name = "cluster", f"cluster {cluster_id}"
+    subject = "cluster"
+    name = f"cluster {cluster_id}"
     try:
         status = (await registry.cluster(cluster_id)).status
     except ContractReverted:
@@ -181,7 +182,9 @@ async def _server(
 ) -> tuple[list[Finding], list[str]]:
     """Check a server. Returns the findings, and the public names of the models that it has."""
     upstream = served_models[0].upstream
-    subject, host, ask = "server", upstream.host, asker(http, upstream.url, upstream.headers)
+    subject = "server"
+    host = upstream.host
+    ask = asker(http, upstream.url, upstream.headers)
     try:
         status, listed = await ask("/v1/models", None)
     except UpstreamUnavailable as error:
@@ -221,7 +224,8 @@ async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:
 
 async def _advice(ask: Ask, served: ServedModel) -> list[Finding]:
     """Warn if the fleet file has the wrong number of slots, or too few chat template tokens."""
-    upstream, model = served.upstream, served.upstream_model
+    upstream = served.upstream
+    model = served.upstream_model
     report = await read_report(ask, model)
     findings = []
     if (

@@ -118,7 +118,8 @@ class Dollars:
         """Check that the gateway's balance covers a day's refunds. The gateway refunds the unused
         part of each x402 payment that somebody else settled."""
         own = await self._coin.balance_of(self._account)
-        has, limit = exact_dollars(own), exact_dollars(day_usd6)
+        has = exact_dollars(own)
+        limit = exact_dollars(day_usd6)
         text = f"the gateway has {has} for refunds of at most {limit} a day"
         if (delegate := await delegate_of(self._client, self._account)) is not None:
             return noted(

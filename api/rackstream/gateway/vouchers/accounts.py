@@ -152,7 +152,8 @@ class Accounts:
 
     async def _read(self, channel: Channel) -> None:
         place = channel.payer.address, channel.key, self.gateway
-        state, confirmed = await self.payments.channel(*place), None
+        state = await self.payments.channel(*place)
+        confirmed = None
         if state.locked_usd6 and (depth := await self.depth()):
             newest = (await self.client.block()).number
             confirmed = await self.payments.channel(*place, block=max(newest - depth, 0))
@@ -160,7 +161,8 @@ class Accounts:
 
     async def _fill(self, channel: Channel) -> None:
         """Read a channel and its payer from the database and the chain."""
-        payer, key = channel.payer.address, channel.key
+        payer = channel.payer.address
+        key = channel.key
         if self._new_payers_waiting >= _MAX_WAITING_NEW_PAYERS:
             raise Busy("too many requests from unknown payers at once; try again later")
         self._new_payers_waiting += 1
@@ -172,7 +174,8 @@ class Accounts:
             self._new_payers_waiting -= 1
         stored = await self.store.channel(payer, key)
         if stored is not None:
-            channel.promised_usd6, channel.signature = stored.promised_usd6, stored.signature
+            channel.promised_usd6 = stored.promised_usd6
+            channel.signature = stored.signature
             channel.spent_usd6 = stored.spent_usd6
 
     async def reload(self) -> None:
@@ -188,7 +191,8 @@ class Accounts:
                 continue
             channel.spent_usd6 = known.spent_usd6
             if known.promised_usd6 > channel.promised_usd6:
-                channel.promised_usd6, channel.signature = known.promised_usd6, known.signature
+                channel.promised_usd6 = known.promised_usd6
+                channel.signature = known.signature
 
     async def refresh(self, payer: Address) -> None:
         """Read a payer and its channels from the chain again. Raises Unavailable or ChainError."""
@@ -240,12 +244,15 @@ class Accounts:
     async def _follow_until(self, block: Block) -> None:
         """Refresh each payer for whom an event has appeared or vanished in the blocks up to
         `block`. Recent blocks are read again each time, because a lagging node may omit events."""
-        anchor, lag = self._anchor, await self.client.lag_blocks()
-        concerned, events = None, {}
+        anchor = self._anchor
+        lag = await self.client.lag_blocks()
+        concerned = None
+        events = {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:
             anchor = block
         else:
-            first, names = max(anchor.number + 1 - lag, 0), list(self.payments.abi.events)
+            first = max(anchor.number + 1 - lag, 0)
+            names = list(self.payments.abi.events)
             found = await self.payments.events(names, from_block=first, to_block=block.number)
             events = {event.log: event for event in found}
             changed = [log for log in events.keys() ^ self._events if log.block_number >= first]
@@ -256,7 +263,9 @@ class Accounts:
                 concerned = self.payments.payers_in(known[log] for log in changed)
             anchor = block if is_moving else anchor
         await self.refresh_all(set(self._payers) if concerned is None else concerned)
-        self._anchor, self._last_hash, self._events = anchor, block.hash, events
+        self._anchor = anchor
+        self._last_hash = block.hash
+        self._events = events
 
     def mark_public(self, payer: Address, key: Address) -> None:
         """Treat a channel's vouchers as used, because a collection is about to show them on

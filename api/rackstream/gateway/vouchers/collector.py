@@ -244,7 +244,8 @@ class Collector:
             return None
         works = sorted({work for bill in payable.values() for work, _ in bill.parts})
         places = {work: place for place, work in enumerate(works)}
-        vouchers, lines = bytearray(), []
+        vouchers = bytearray()
+        lines = []
         for bill in payable.values():
             vouchers += bill.packed(places)
             lines.append(bill.to_json())
@@ -317,7 +318,8 @@ class Collector:
 
         The check runs only at intervals, because uncached channels cost calls to the node.
         """
-        loop, now = asyncio.get_running_loop(), self.clock.now()
+        loop = asyncio.get_running_loop()
+        now = self.clock.now()
         if loop.time() < self._risk_check_at:
             return
 
@@ -459,7 +461,8 @@ def collected_amounts(
     by_id = {_event_id(line["payer"], line["key"]): line for line in lines}
     collected_usd6: dict[Place, int] = {}
     for entry in entries:
-        line, left = by_id[entry >> 56], entry & 2**56 - 1
+        line = by_id[entry >> 56]
+        left = entry & 2**56 - 1
         for cluster_id, model_id, amount in line["parts"]:
             part = min(amount, left)
             if part:

@@ -182,7 +182,8 @@ class Channel:
             self.used_above_usd6 = amounts[_MAX_USED // 4]
             self.used = set(amounts[_MAX_USED // 4 + 1 :])
         if amount > self.promised_usd6:
-            self.promised_usd6, self.signature = amount, voucher.signature
+            self.promised_usd6 = amount
+            self.signature = voucher.signature
 
     def forget_used(self) -> None:
         """Treat all vouchers up to the highest amount so far as used, since they may be public."""
@@ -208,7 +209,8 @@ class Channel:
         happens if its key or lock expires, or if a withdrawal leaves too small a balance."""
         if self.spent_usd6 <= self.collected_usd6:
             return False
-        soon, payer = now + EXPIRY_MARGIN_SECONDS, self.payer
+        soon = now + EXPIRY_MARGIN_SECONDS
+        payer = self.payer
         if not self.is_account and now < self.expires_at <= soon:
             return True
         if self.locked_usd6 and now < self.locked_until <= soon:
@@ -341,8 +343,10 @@ class Channel:
 
     def shortage(self, max_usd6: int, now: int) -> str:
         """Explain why a request that costs up to `max_usd6` cannot be paid, and what to do."""
-        payer, left = self.payer, max(0, self.limit_usd6 - self.spent_usd6)
-        unspent, leaving = max(0, payer.unspent_usd6()), payer.leaving_usd6(now)
+        payer = self.payer
+        left = max(0, self.limit_usd6 - self.spent_usd6)
+        unspent = max(0, payer.unspent_usd6())
+        leaving = payer.leaving_usd6(now)
         if max_usd6 > left:
             return (
                 f"the key has {exact_dollars(left)} left of its limit of"
@@ -396,7 +400,9 @@ class Hold:
                 limit=max(room, 0),
             )
         channel.require_covered(max_usd6, now)
-        self._channel, self.max_usd6, self.charged_usd6 = channel, max_usd6, 0
+        self._channel = channel
+        self.max_usd6 = max_usd6
+        self.charged_usd6 = 0
         self._needs_voucher = needs_voucher
         self._set_aside(max_usd6)
 

@@ -144,5 +144,6 @@ class ChannelLocks:
         place = lock.payer, lock.key
         if self._queue[place][1] == lock:
             del self._queue[place]
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()

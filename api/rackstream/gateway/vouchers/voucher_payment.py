@@ -66,12 +66,14 @@ class VoucherPayment:
         return 0 if self._hold is None else self._hold.max_usd6
 
     def hold(self, cost: Cost) -> None:
-        now, needs_voucher = self._receipt_writer.clock.now(), self._signer is None
+        now = self._receipt_writer.clock.now()
+        needs_voucher = self._signer is None
         amount = self._channel.amount_to_hold(cost, now, needs_voucher=needs_voucher)
         self._hold = Hold(self._channel, amount, now, needs_voucher=needs_voucher)
 
     async def lock(self, needed: LockNeeded) -> bool:
-        lock, receipt_writer = self._client_lock, self._receipt_writer
+        lock = self._client_lock
+        receipt_writer = self._receipt_writer
         if self._signer is not None:
             lock = Lock.signed(
                 receipt_writer.payments_domain,

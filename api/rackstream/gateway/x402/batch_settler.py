@@ -219,7 +219,8 @@ class BatchSettler:
         if not payments:
             return False
         first = payments[0]
-        root, leaves = None, list[Digest]()
+        root = None
+        leaves = list[Digest]()
         if first.kind is SettlementKind.PLAIN:
             payments = payments[:1]
             target = self.stablecoin.address
@@ -400,7 +401,8 @@ class BatchSettler:
 
     def _notify(self) -> None:
         """Wake the requests that wait for an outcome."""
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
 

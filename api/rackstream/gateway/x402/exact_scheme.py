@@ -117,13 +117,13 @@ class ExactScheme:
     def offer(self, cluster_id: ClusterId, max_usd6: int) -> Offer:
         """Build an x402 offer to pay `max_usd6` to the cluster."""
         return Offer(
-            EXACT_SCHEME,
-            self.network,
-            max_usd6,
-            self.domain.verifying_contract,
-            self.pay_to[cluster_id],
-            TIMEOUT_SECONDS,
-            {"name": self.domain.name, "version": self.domain.version},
+            scheme=EXACT_SCHEME,
+            network=self.network,
+            amount=max_usd6,
+            asset=self.domain.verifying_contract,
+            pay_to=self.pay_to[cluster_id],
+            max_timeout_seconds=TIMEOUT_SECONDS,
+            extra={"name": self.domain.name, "version": self.domain.version},
         )
 
     # -- verifying --------------------------------------------------------------------------------
@@ -160,7 +160,8 @@ class ExactScheme:
     async def _require_affordable_gas(self) -> None:
         """Reject payments while the base fee is above the gateway's cap, as settling would
         stall."""
-        fee, limit = (await self.client.block()).base_fee, self.batch_settler.sender.max_fee_per_gas
+        fee = (await self.client.block()).base_fee
+        limit = self.batch_settler.sender.max_fee_per_gas
         if fee > limit:
             raise PaymentRefused(
                 _NOT_SENT,
@@ -215,7 +216,8 @@ class ExactScheme:
             )
 
     def _require_validity_period(self, authorization: Authorization) -> None:
-        prefix, now = "invalid_exact_evm_payload", self.clock.now()
+        prefix = "invalid_exact_evm_payload"
+        now = self.clock.now()
         if authorization.valid_before < now + MIN_VALID_SECONDS:
             raise PaymentRefused(
                 f"{prefix}_authorization_valid_before",
@@ -279,7 +281,8 @@ class ExactScheme:
 
     async def _require_settleable(self, signed: ExactPayment) -> None:
         """Simulate the settlement with the gas limit that the real transaction would have."""
-        authorization, packed = signed.authorization, signed.packed()
+        authorization = signed.authorization
+        packed = signed.packed()
         cluster_id = self._cluster_of.get(authorization.to)
         if (
             cluster_id is not None
@@ -325,7 +328,8 @@ class ExactScheme:
         """Verify a payment, and reserve it for one request until `release`. A payment that somebody
         else has settled is accepted too. Raises PaymentRefused if the payment was used before, or
         if the payer's balance does not cover all of the payer's unsettled payments."""
-        signed, from_block = self._parse(payment, offer), (await self.client.block()).number
+        signed = self._parse(payment, offer)
+        from_block = (await self.client.block()).number
         paid_in: Digest | None = None
         try:
             await self._require_valid(signed)
@@ -341,7 +345,8 @@ class ExactScheme:
     async def _reserve(
         self, signed: ExactPayment, from_block: int, paid_in: Digest | None = None
     ) -> AcceptedPayment:
-        payer, now_ms = signed.authorization.payer, self.clock.now_ms()
+        payer = signed.authorization.payer
+        now_ms = self.clock.now_ms()
         cluster_id = self._cluster_of.get(signed.authorization.to)
         taken = AcceptedPayment(signed, cluster_id, from_block, now_ms)
         if paid_in is None:

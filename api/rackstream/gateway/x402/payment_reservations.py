@@ -69,10 +69,8 @@ class PaymentReservations:
             if any(other.authorization.nonce == authorization.nonce for other in waiting):
                 raise _already_used()
             unsettled_usd6 = sum(
-                other.authorization.value
-                for other in waiting
-                if other.authorization not in paid
-            )  # fmt: skip
+                other.authorization.value for other in waiting if other.authorization not in paid
+            )
             # An externally settled payment has already left the balance.
             if not taken.state.is_paid and unsettled_usd6 + authorization.value > balance_usd6:
                 raise wallet_too_low(unsettled_usd6 + authorization.value, balance_usd6)

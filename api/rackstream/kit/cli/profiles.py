@@ -94,5 +94,6 @@ def save(profiles: Profiles) -> None:
 def add(name: str, profile: Profile) -> None:
     """Store a profile, and use it from now on."""
     profiles = load()
-    profiles.by_name[name], profiles.current = profile, name
+    profiles.by_name[name] = profile
+    profiles.current = name
     save(profiles)

@@ -113,7 +113,8 @@ class Run(Observer):
 
     async def wait_for_pending(self) -> None:
         """Wait for the pending transactions of the account and the deployer. Raises NotMined."""
-        client, mode = self.platform.client, self.mode
+        client = self.platform.client
+        mode = self.mode
         # A legacy command may only read, and then needs no account.
         if mode.sender or self.connection.account or client.chain_id == LOCAL_CHAIN_ID:
             self.had_pending = await wait_until_idle(client, self.address, self.warn)
@@ -218,7 +219,8 @@ class Run(Observer):
         return self._accepted is not None and self._accepted.issuperset(terms)
 
     def _do_first(self) -> None:
-        first, self._first = self._first, None
+        first = self._first
+        self._first = None
         if first is not None and not self.mode.dry_run:
             first()
 
@@ -295,7 +297,8 @@ class Run(Observer):
 
         The document is made of JSON models, dataclasses, mappings and lists.
         """
-        self.document, self.parts = document, parts
+        self.document = document
+        self.parts = parts
         if self.mode.is_json:
             return
         from rackstream.kit.cli.tables import standard_output

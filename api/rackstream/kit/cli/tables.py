@@ -39,7 +39,8 @@ class _FittingTable(Table):
 
     def _as_lists(self) -> Table:
         lists = table_of(str(self.title or ""), "", "")
-        lists.show_header, lists.caption = False, self.caption
+        lists.show_header = False
+        lists.caption = self.caption
         for row in zip(*(column.cells for column in self.columns), strict=True):
             for column, cell in zip(self.columns, row, strict=True):
                 if cell:
@@ -71,7 +72,8 @@ def numbers(table: Table, *columns: str) -> None:
 
 def money(usd6: int) -> str:
     """Format an exact amount of dollars. Digits after the cents are dimmed."""
-    cents, exact = dollars(usd6), price(usd6)
+    cents = dollars(usd6)
+    exact = price(usd6)
     return f"{cents}[dim]{exact.removeprefix(cents)}[/dim]"
 
 

@@ -39,7 +39,8 @@ async def post_page(request: Request, cluster_id: ClusterIdPath) -> PageReceipt:
     A page has the GPUs of one subtree of the manifest's Merkle tree (at most 4,096), and the
     `proof` of that subtree. Send all subtrees of one depth, in any order, until `isStored` is true.
     """
-    reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
+    reporter = reporter_of(request)
+    body = await read_body(request, MAX_PAGE_BYTES)
     return PageReceipt(is_stored=await reporter.manifests.put_page(ClusterId(cluster_id), body))
 
 
@@ -55,7 +56,8 @@ async def post_difference(request: Request, cluster_id: ClusterIdPath) -> schema
     `gpus` lists the added GPUs, and `removed` the ids of the removed GPUs. Each list has at most
     4,096 entries. `root` is the Merkle root of the new manifest, and must already be on chain.
     """
-    reporter, body = reporter_of(request), await read_body(request, MAX_PAGE_BYTES)
+    reporter = reporter_of(request)
+    body = await read_body(request, MAX_PAGE_BYTES)
     root, gpus = await reporter.manifests.put_difference(ClusterId(cluster_id), body)
     return schemas.GpuSetReceipt(cluster_id=cluster_id, root=to_hex(root), gpus=gpus)
 
@@ -73,7 +75,8 @@ async def get_difference(
     root: Annotated[str, Query(description="The root of the wanted manifest.")],
 ) -> Response:
     """Returns the GPUs added and removed since `base`, or status 413 if there are over 4,096."""
-    known, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
+    known = reporter_of(request).manifests
+    cluster = ClusterId(cluster_id)
     roots = parse_digest(base, "base"), parse_digest(root, "root")
     earlier, table = [await known.table(cluster, digest) for digest in roots]
     body = await asyncio.to_thread(

@@ -51,7 +51,8 @@ async def get_nodes(
 ) -> NodeList:
     """Lists the cluster's GPU machines (nodes). Those that send no samples come first; each group
     is sorted by address. For a cluster of over 4,096 GPUs, the data can be 30 s old."""
-    reporter, cluster = reporter_of(request), ClusterId(cluster_id)
+    reporter = reporter_of(request)
+    cluster = ClusterId(cluster_id)
     if root is None:
         digest = await reporter.manifests.root_at(cluster, None)
     else:

@@ -101,7 +101,9 @@ async def get_challenge(
 ) -> Challenge:
     """Returns this reporter's challenge for an hour. It fails with `in-the-future` before the hour
     begins, and with `backdated` from two hours after the hour ends."""
-    reporter, is_needed, spread_ms = reporter_of(request), True, 0
+    reporter = reporter_of(request)
+    is_needed = True
+    spread_ms = 0
     signature = await reporter.proof_intake.challenge(Epoch(epoch))
     if cluster_id is not None:
         is_needed, spread_ms = await reporter.proof_intake.need(ClusterId(cluster_id), Epoch(epoch))
@@ -160,7 +162,8 @@ async def get_unproven(
     """Lists the GPUs for which this reporter has no valid proof. Proofs can still arrive until the
     hour is reported. Clusters of over 4,096 GPUs are listed one `shard` at a time. A GPU's shard is
     the first byte of its agent's address."""
-    reporter, hour = reporter_of(request), (ClusterId(cluster_id), Epoch(epoch))
+    reporter = reporter_of(request)
+    hour = (ClusterId(cluster_id), Epoch(epoch))
     if epoch > (now := reporter.current_epoch()):
         raise InTheFuture("the epoch's start", epoch * EPOCH_MS, now * EPOCH_MS)
     if not await reporter.admissions.are_needed(*hour):

@@ -108,7 +108,8 @@ def summary(overview: ClusterOverview) -> schemas.ClusterSummary:
 
 
 def cluster(detail: ClusterDetail) -> schemas.ClusterModel:
-    overview, spec = detail.overview, detail.overview.spec
+    overview = detail.overview
+    spec = detail.overview.spec
     return schemas.ClusterModel.model_validate(
         _summary(overview)
         | {
@@ -144,7 +145,9 @@ def equivocation(proof: Equivocation) -> schemas.EquivocationModel:
 def report(
     detail: ClusterReportDetail, samples: Sequence[SampleProof] | None
 ) -> schemas.ReportModel:
-    counted, posted, part = detail.counted, detail.posted, detail.part
+    counted = detail.counted
+    posted = detail.posted
+    part = detail.part
     is_other = detail.bound not in (None, counted.figures)
     return schemas.ReportModel.model_validate(
         {
@@ -191,7 +194,8 @@ def report(
 
 
 def _summary(overview: ClusterOverview) -> dict[str, object]:
-    cluster, spec = overview.cluster, overview.spec
+    cluster = overview.cluster
+    spec = overview.spec
     return {
         "cluster_id": overview.cluster_id,
         "status": cluster.status.name.lower(),

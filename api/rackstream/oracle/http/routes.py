@@ -229,7 +229,8 @@ async def get_gpus(
     """Returns the current manifest, or the one selected by `root` or `epoch`. With `page`, it
     returns up to 4,096 GPUs. GPUs are normally sorted by id. They are sorted by agent if you
     request a page, or a whole manifest of over 250,000 GPUs."""
-    manifests, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
+    manifests = reporter_of(request).manifests
+    cluster = ClusterId(cluster_id)
     if agent is not None and page is not None:
         raise Incoherent("the GPUs of one agent have no pages", value=page)
     if root is None:

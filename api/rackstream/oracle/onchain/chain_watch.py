@@ -77,7 +77,8 @@ class ChainWatch:
                 self.failure = error
                 raise
             self.failure = None
-            previous, self._snapshot = self._snapshot, snapshot
+            previous = self._snapshot
+            self._snapshot = snapshot
             if previous is None or previous.block.hash != snapshot.block.hash:
                 # A new dictionary: pending reads for the old block must not end up in it.
                 self._block_cache = {}

@@ -49,7 +49,8 @@ class Finalizer:
         reporters = (await self.watch.refresh()).reporters
         if self.account not in reporters:
             return None
-        now, oracle = self.clock.now(), self.watch.oracle
+        now = self.clock.now()
+        oracle = self.watch.oracle
         for waiting in all_waiting:
             round_ = (now - waiting.final_at) // ROUND_SECONDS
             turn = proposer_of(reporters, waiting.epoch, waiting.cluster_id + round_)

@@ -134,7 +134,9 @@ class ProofIntake:
     async def _accept(self, body: bytes, *, is_from_peer: bool) -> JudgedProof:
         proof = parse_proof(body)
         proof_id = proof.verify(self.domain)
-        cluster_id, epoch, agent = proof.cluster_id, proof.epoch, address_bytes(proof.agent)
+        cluster_id = proof.cluster_id
+        epoch = proof.epoch
+        agent = address_bytes(proof.agent)
         await self._check_begun(epoch)
         family = await self._family(cluster_id, epoch)
         if family is None:

@@ -152,7 +152,8 @@ class Archivist:
     async def _move_shards(self, counted: CountedEpoch, archive: Archive) -> None:
         from rackstream.archive.parquet import write_shard
 
-        cluster_id, epoch = counted.cluster_id, counted.epoch
+        cluster_id = counted.cluster_id
+        epoch = counted.epoch
         gpus = len(await self.manifests.roster(cluster_id, epoch))
         part = await self.queries.part_of(counted)
         roots = {} if part is None else dict(part.shard_roots)

@@ -127,7 +127,8 @@ class LeaseStatements:
     ) -> Mapping[int, int] | None:
         """Return an hour's undelivered GPU seconds by lease id, cached. None if the hour is not
         final or its samples are missing."""
-        measured, key = self._measured, (cluster_id, epoch)
+        measured = self._measured
+        key = (cluster_id, epoch)
         if key not in measured:
             async with self._measuring:
                 if key not in measured and (found := await self._measure(book, *key)) is not None:

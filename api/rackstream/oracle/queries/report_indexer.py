@@ -171,24 +171,25 @@ class ReportIndexer:
         return position
 
     async def _posted(self, event: DecodedEvent) -> PostedReport:
-        fields, log = event.fields, event.log
+        fields = event.fields
+        log = event.log
         call = await self.watch.oracle.posted_call(log.tx_hash)
         root = Digest(fields["root"])
         if call is not None and call.header.root != root:
             # Another contract posted several reports in one transaction.
             call = None
         return PostedReport(
-            root,
-            Epoch(fields["epoch"]),
-            fields["reporterSetId"],
-            Address(fields["transmitter"]),
-            None if call is None else call.header.round,
-            None if call is None else call.figures,
-            None if call is None else call.signatures,
-            fields["finalAt"],
-            Digest(log.tx_hash),
-            log.block_number,
-            Digest(log.block_hash),
+            root=root,
+            epoch=Epoch(fields["epoch"]),
+            reporter_set_id=fields["reporterSetId"],
+            transmitter=Address(fields["transmitter"]),
+            round=None if call is None else call.header.round,
+            figures=None if call is None else call.figures,
+            signatures=None if call is None else call.signatures,
+            final_at=fields["finalAt"],
+            tx_hash=Digest(log.tx_hash),
+            block_number=log.block_number,
+            block_hash=Digest(log.block_hash),
         )
 
     async def _epoch(

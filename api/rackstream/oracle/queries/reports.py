@@ -124,7 +124,14 @@ class ReportQueries:
         except GpuSetUnknown:
             gpus = None
         agents = await self.batches.progress(cluster_id, self.clock.now_ms())
-        return ClusterDetail(overview, reading, is_stale, is_disputed, gpus, agents)
+        return ClusterDetail(
+            overview=overview,
+            reading=reading,
+            is_stale=is_stale,
+            is_disputed=is_disputed,
+            gpus=gpus,
+            agents=agents,
+        )
 
     async def report(self, cluster_id: ClusterId, epoch: Epoch) -> ClusterReportDetail:
         """Look up a cluster's posted report for an epoch, with its signatures and Merkle proof.
@@ -147,13 +154,15 @@ class ReportQueries:
             (it.signer(self.report_domain), it.signature) for it in posted.signed_reports()
         ]
         return ClusterReportDetail(
-            counted,
-            posted,
-            bound,
-            signatures or None,
-            part,
-            None if proposal is None or part is None else proposal.report.proof(cluster_id),
-            None if part is None else await self.evidence(epoch).batch_ids(epoch, part),
+            counted=counted,
+            posted=posted,
+            bound=bound,
+            signatures=signatures or None,
+            part=part,
+            leaf_proof=None
+            if proposal is None or part is None
+            else proposal.report.proof(cluster_id),
+            batch_ids=None if part is None else await self.evidence(epoch).batch_ids(epoch, part),
         )
 
     async def part_of(self, counted: CountedEpoch) -> ClusterProposal | None:
@@ -171,7 +180,9 @@ class ReportQueries:
         `gpu` is a UUID, or an id (0x and 64 hex digits). Raises NotFound, Malformed or Unavailable.
         """
         gpu_id = GpuId(parse_hex(gpu, "gpu", 32)) if gpu.startswith("0x") else gpu_id_of(gpu)
-        cluster_id, epoch, part = report.counted.cluster_id, report.counted.epoch, report.part
+        cluster_id = report.counted.cluster_id
+        epoch = report.counted.epoch
+        part = report.part
         if part is None:
             raise ReportNotFound(cluster_id, epoch)
         samples = await self.evidence(epoch).samples(epoch, part, gpu_id)

@@ -107,12 +107,14 @@ class TimeSeries:
         self, cluster_id: ClusterId, start: int, end: int, uses_sums: bool
     ) -> list[_Part]:
         """Split the period by epoch, as GPUs, specification and rules can differ between epochs."""
-        first, last = epoch_at_ms(start * 1_000), epoch_at_ms(end * 1_000 - 1)
+        first = epoch_at_ms(start * 1_000)
+        last = epoch_at_ms(end * 1_000 - 1)
         sums = await self.closed_shards.sums(cluster_id, first, last) if uses_sums else {}
         parts: list[_Part] = []
         for epoch in map(Epoch, range(first, last + 1)):
             from_ms, until_ms = epoch_window_ms(epoch)
-            from_ms, until_ms = max(from_ms, start * 1_000), min(until_ms, end * 1_000)
+            from_ms = max(from_ms, start * 1_000)
+            until_ms = min(until_ms, end * 1_000)
             periods = None if until_ms % PERIOD_MS else sums.get(epoch)
             spec = await self.watch.spec(cluster_id, epoch)
             # If the manifest of an earlier epoch is unknown, that time has no figures.
@@ -130,13 +132,13 @@ class TimeSeries:
                 unproven = await self.admissions.unproven(cluster_id, epoch, gpus, gpus.shards)
             parts.append(
                 _Part(
-                    from_ms,
-                    until_ms,
-                    gpus,
-                    spec.gpu_max_power_watts,
-                    measure_gpu,
-                    periods,
-                    unproven,
+                    from_ms=from_ms,
+                    until_ms=until_ms,
+                    gpus=gpus,
+                    max_watts=spec.gpu_max_power_watts,
+                    measure_gpu=measure_gpu,
+                    periods=periods,
+                    unproven=unproven,
                 )
             )
         return parts
@@ -145,7 +147,8 @@ class TimeSeries:
         self, cluster_id: ClusterId, parts: Sequence[_Part], step: int, by_gpu: bool
     ) -> list[StoredBatches]:
         """Load the batches for the parts that have no stored sums. Raises Oversized."""
-        windows, work = [], 0
+        windows = []
+        work = 0
         for has_sums, group in groupby(parts, lambda part: part.periods is not None):
             if not has_sums:
                 run = list(group)
@@ -226,7 +229,8 @@ def _points(
         summed: list[Measured] = []
         max_watts = 0
         for part in parts:
-            from_ms, until_ms = max(start * 1_000, part.from_ms), min(end * 1_000, part.until_ms)
+            from_ms = max(start * 1_000, part.from_ms)
+            until_ms = min(end * 1_000, part.until_ms)
             if from_ms >= until_ms:
                 continue
             max_watts = max(max_watts, part.max_watts)

@@ -95,12 +95,12 @@ class EquivocationDetector:
         """Store a report together with one signature of it. Raises StoreUnavailable."""
         await self.record(
             SignedReport(
-                report.reporter_set_id,
-                report.epoch,
-                report.round,
-                report.root,
-                tuple(report.figures),
-                signature,
+                reporter_set_id=report.reporter_set_id,
+                epoch=report.epoch,
+                round=report.round,
+                root=report.root,
+                figures=tuple(report.figures),
+                signature=signature,
             )
         )
 
@@ -139,7 +139,8 @@ class EquivocationDetector:
     def _signer_of(self, report: SignedReport) -> Address | None:
         """Recover the report's signer. Return None if it is not a current reporter, or if the
         report's reporter set, epoch, round or number of clusters is out of range."""
-        snapshot, now = self.watch.snapshot, self.clock.now()
+        snapshot = self.watch.snapshot
+        now = self.clock.now()
         age = epoch_at(now) - report.epoch
         if (
             report.reporter_set_id != snapshot.reporter_set_id

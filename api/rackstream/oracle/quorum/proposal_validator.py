@@ -51,10 +51,20 @@ from rackstream.types import Address, Epoch, Signature
 
 REASONS: Final = frozenset(
     {
-        "wrong-set", "not-a-reporter", "not-proposer", "not-over", "wrong-round", "not-next",
-        "other-rules", "omitted", "unknown-batch", "not-closed", "differs", "signed-another",
+        "wrong-set",
+        "not-a-reporter",
+        "not-proposer",
+        "not-over",
+        "wrong-round",
+        "not-next",
+        "other-rules",
+        "omitted",
+        "unknown-batch",
+        "not-closed",
+        "differs",
+        "signed-another",
     }
-)  # fmt: skip
+)
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -116,7 +126,8 @@ class ProposalValidator:
         return snapshot
 
     def _check_turn(self, proposal: Proposal, proposer: Address, snapshot: ChainSnapshot) -> None:
-        epoch, round_ = proposal.epoch, proposal.round
+        epoch = proposal.epoch
+        round_ = proposal.round
         if proposal.reporter_set_id != snapshot.reporter_set_id:
             raise ProposalRefused(
                 "wrong-set",

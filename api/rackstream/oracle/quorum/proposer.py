@@ -377,12 +377,12 @@ class Proposer:
         # Only as many signatures as the contract needs, in its order: each costs gas.
         chosen = [peer for peer in reporters if peer in signatures][: quorum(len(reporters))]
         agreed = AgreedReport(
-            report.reporter_set_id,
-            report.epoch,
-            report.round,
-            report.root,
-            tuple(report.figures),
-            b"".join(signatures[peer] for peer in chosen),
+            reporter_set_id=report.reporter_set_id,
+            epoch=report.epoch,
+            round=report.round,
+            root=report.root,
+            figures=tuple(report.figures),
+            signatures=b"".join(signatures[peer] for peer in chosen),
         )
         await self.store.add_agreed(agreed, self.clock.now_ms())
         seconds = time.monotonic() - started

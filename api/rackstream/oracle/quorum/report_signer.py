@@ -70,8 +70,10 @@ class ReportSigner:
                 have promised, another report for one of these clusters in this epoch and round.
             Unavailable: The signer is unavailable. The report stays promised.
         """
-        set_id, epoch = proposal.reporter_set_id, proposal.epoch
-        round_, root = proposal.round, proposal.root
+        set_id = proposal.reporter_set_id
+        epoch = proposal.epoch
+        round_ = proposal.round
+        root = proposal.root
         async with self._lock:
             promised = await self.store.promised(set_id, epoch)
             self._refuse_another(proposal, [root for root in promised if root.round == round_])
@@ -86,7 +88,14 @@ class ReportSigner:
             await self.ingest.close([cluster.cluster_id for cluster in proposal.clusters], epoch)
             signature = await self.signer.sign(proposal.report.message(self.domain))
             await self.store.add_signature(
-                SignedRoot(set_id, epoch, round_, root, signature, proposal.content),
+                SignedRoot(
+                    reporter_set_id=set_id,
+                    epoch=epoch,
+                    round=round_,
+                    root=root,
+                    signature=signature,
+                    content=proposal.content,
+                ),
                 self.clock.now_ms(),
             )
             return signature

@@ -78,7 +78,8 @@ class ArchivedBatches(BatchStore):
         self, cluster_id: ClusterId, from_ms: int, until_ms: int
     ) -> list[ArchivedShard]:
         # An epoch's file includes its lookback.
-        first, last = epoch_at_ms(from_ms + LOOKBACK_MS), epoch_at_ms(until_ms - 1)
+        first = epoch_at_ms(from_ms + LOOKBACK_MS)
+        last = epoch_at_ms(until_ms - 1)
         files = await self._history.archived(cluster_id, range(min(first, last), last + 1))
         kept_since = (await self._history.of(cluster_id)).deleted_until
         if max(first, self._history.since_ms // EPOCH_MS) < min(kept_since, last + 1):

@@ -221,7 +221,8 @@ class Ingest:
 
     async def _commit_queue(self) -> None:
         while self._queue:
-            group, self._queue = self._queue[:_MAX_GROUP], self._queue[_MAX_GROUP:]
+            group = self._queue[:_MAX_GROUP]
+            self._queue = self._queue[_MAX_GROUP:]
             outcomes: Sequence[Outcome | Exception]
             try:
                 outcomes = await self._commit(group)
@@ -300,7 +301,8 @@ def _count_load(batch: PackedBatch, agent: AgentState, gpus: int) -> Overloaded 
     """Count the batch towards the agent's limit per epoch, or return Overloaded at the limit."""
     epoch = epoch_at_ms(max(batch.through_ms, batch.last_at_ms))
     if epoch > agent.epoch:
-        agent.epoch, agent.load = epoch, 0
+        agent.epoch = epoch
+        agent.load = 0
     limit = gpus * _LOAD_PER_GPU + _LOAD_RESERVE
     if agent.load >= limit:
         return Overloaded("samples and batches of this agent in one epoch", agent.load, limit)

@@ -203,7 +203,8 @@ class ListedEvidence:
                 value=len(batches),
                 limit=len(batch_ids),
             )
-        rules, packed = self.schedule.rules_at(epoch), b"".join(batches.values())
+        rules = self.schedule.rules_at(epoch)
+        packed = b"".join(batches.values())
         return await asyncio.to_thread(
             _compute, rules, gpus, epoch, packed, spec.gpu_max_power_watts
         )

@@ -37,7 +37,8 @@ class Uploads:
         }
         key = page.cluster_id, root, len(page.proof)
         upload = self._uploads.setdefault(key, _Upload(now))
-        upload.last_page_at, upload.pages[page.node] = now, page.gpus
+        upload.last_page_at = now
+        upload.pages[page.node] = page.gpus
         if len(upload.pages) < 2 ** len(page.proof):
             return None
         return list(self._uploads.pop(key).pages.values())

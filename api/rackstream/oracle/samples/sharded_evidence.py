@@ -166,7 +166,8 @@ class ShardedEvidence:
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
         roster = await self.manifests.roster(part.cluster_id, epoch)
-        gpu, shard_roots = roster.find(gpu_id), dict(part.shard_roots)
+        gpu = roster.find(gpu_id)
+        shard_roots = dict(part.shard_roots)
         if gpu is None or gpu.agent[0] not in shard_roots:
             return GpuSamples((), lambda _: ())
         shard = gpu.agent[0]

@@ -121,7 +121,8 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
         return
     newest = (await client.block()).number
     recent = max(newest - WINDOW_BLOCKS + 1, 0)
-    wanted, missing = LogFilter([origin.address], []), []
+    wanted = LogFilter([origin.address], [])
+    missing = []
     is_one_complete = False
     for node, reader in client.log_readers.items():
         if node.failure is not None:
@@ -158,7 +159,8 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
 async def blocks(client: ChainClient, confirmations: int | None, prefix: str) -> Finding:
     """Report the block time and the number of confirmations needed. Check that the node still has
     the state of a block that is so many confirmations old."""
-    block_time, depth = await client.block_time(), await depth_of(client, confirmations)
+    block_time = await client.block_time()
+    depth = await depth_of(client, confirmations)
     if client.chain_id == LOCAL_CHAIN_ID:
         return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
     confirmed = max((await client.block()).number - depth, 0)

@@ -42,7 +42,8 @@ async def port(
 ) -> tuple[bool, Finding]:
     """Check that the port is free. Also return whether this same service is already running on
     it."""
-    host, number = settings.host, settings.port
+    host = settings.host
+    number = settings.port
     address = f"[{host}]:{number}" if ":" in host else f"{host}:{number}"
     try:
         listen(host, number).close()

@@ -128,9 +128,11 @@ class BalanceForecaster:
             plan = await self.plan()
             planned_wei = await self._cost(plan.uses, price)
             if planned_wei >= day_wei:
-                day_wei, basis = planned_wei, f"planned: {plan.text}"
+                day_wei = planned_wei
+                basis = f"planned: {plan.text}"
         if self.day_limit_wei is not None and day_wei > self.day_limit_wei:
-            day_wei, basis = self.day_limit_wei, "the daily budget"
+            day_wei = self.day_limit_wei
+            basis = "the daily budget"
         return Forecast(self.account, await self.client.balance_of(self.account), day_wei, basis)
 
     async def _used_since(self, at_ms: int) -> Sequence[GasUse]:
@@ -153,8 +155,11 @@ async def watch_balance(
 ) -> None:
     """Monitor the account's balance until cancelled. Export how long it lasts, warn if it is low,
     and set `forecaster.failure` if it is nearly empty."""
-    was_low, forecast, renew_at = False, None, 0.0
-    client, loop = forecaster.client, asyncio.get_running_loop()
+    was_low = False
+    forecast = None
+    renew_at = 0.0
+    client = forecaster.client
+    loop = asyncio.get_running_loop()
     while True:
         try:
             if forecast is None or loop.time() >= renew_at:

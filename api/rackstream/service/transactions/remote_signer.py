@@ -218,7 +218,8 @@ class RemoteSigner:
             yield
         except Unavailable as error:
             if is_signing and not isinstance(error, SignerUnavailable):
-                self._unreachable, self._refusal = None, error
+                self._unreachable = None
+                self._refusal = error
             else:
                 self._unreachable = error
             if before is None:

@@ -179,10 +179,12 @@ class Sender:
         receipt = await self.client.receipt(transaction.hash, is_expected=was_mined)
         if receipt is None:
             state = TransactionState.DISPLACED if is_used else TransactionState.PENDING
-            block_number, block_hash = None, None
+            block_number = None
+            block_hash = None
         else:
             state = TransactionState.MINED if receipt.succeeded else TransactionState.REVERTED
-            block_number, block_hash = receipt.block_number, Digest(receipt.block_hash)
+            block_number = receipt.block_number
+            block_hash = Digest(receipt.block_hash)
         if (state, block_hash) == (transaction.state, transaction.block_hash):
             return
         await self.store.update(
@@ -262,14 +264,14 @@ class Sender:
             ),
         )
         stored = StoredTransaction(
-            call.purpose,
-            self.account.address,
-            signed.nonce,
-            signed.hash,
-            signed.raw,
-            fees.max_fee,
-            fees.max_priority_fee,
-            self.clock.now_ms(),
+            purpose=call.purpose,
+            sender=self.account.address,
+            nonce=signed.nonce,
+            hash=signed.hash,
+            raw=signed.raw,
+            max_fee=fees.max_fee,
+            max_priority_fee=fees.max_priority_fee,
+            created_at_ms=self.clock.now_ms(),
         )
         await self.store.add(stored)
         self.metrics.transaction("signed")

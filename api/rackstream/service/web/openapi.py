@@ -63,7 +63,8 @@ async def read_body(request: Request, limit: int) -> bytes:
             raise Malformed("Content-Length", announced, "a number")
         if int(announced) > limit:
             raise Oversized("bytes", int(announced), limit)
-    body, has_more = bytearray(), True
+    body = bytearray()
+    has_more = True
     while has_more:
         message = await request.receive()
         if message["type"] == "http.disconnect":

@@ -103,7 +103,8 @@ class RateLimit:
             self._on_refused()
             await _too_many_requests(scope, RateLimited(math.ceil(seconds)))(scope, receive, send)
             return
-        status, is_paid = 0, False
+        status = 0
+        is_paid = False
 
         async def send_and_inspect(message: Message) -> None:
             nonlocal status, is_paid

@@ -39,7 +39,8 @@ class SponsoredGas:
 
     def __init__(self, database_url: str, wallet_wei: int, day_wei: int) -> None:
         self.database = Database(database_url)
-        self._wallet_wei, self._day_wei = wallet_wei, day_wei
+        self._wallet_wei = wallet_wei
+        self._day_wei = day_wei
 
     async def issue(self, ticket: Ticket, now: int, needed_wei: int) -> str:
         """Store a ticket and return its id. Raises NotAuthorised if `needed_wei` exceeds a

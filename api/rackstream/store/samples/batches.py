@@ -173,7 +173,8 @@ class BatchStore:
             select distinct on (cluster_id, agent) packed, body, received_at_ms from batches
             where cluster_id = %(cluster)s and agent between %(low)s and %(high)s and {_DECLARES}
         """  # noqa: S608
-        low, high = bytes([shard]), bytes([shard]) + b"\xff" * 19
+        low = bytes([shard])
+        high = bytes([shard]) + b"\xff" * 19
         rows = await self._window(query, 0, until_ms, cluster=cluster_id, low=low, high=high)
         return b"".join(packed_row(*row) for row in rows)
 

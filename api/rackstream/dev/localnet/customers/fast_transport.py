@@ -41,11 +41,14 @@ class FastTransport(httpx.AsyncBaseTransport):
             exchange.cancel()
 
     async def _exchange(self, request: httpx.Request) -> httpx.Response:
-        url, body = request.url, await request.aread()
+        url = request.url
+        body = await request.aread()
         if url.netloc not in self._pools:
             origin = Origin(f"{url.scheme}://{url.netloc.decode()}", _TIMEOUT_SECONDS)
             self._pools[url.netloc] = ConnectionPool(origin, _KEEP_ALIVE_SECONDS)
-        pool, path, parts = self._pools[url.netloc], url.raw_path.decode(), []
+        pool = self._pools[url.netloc]
+        path = url.raw_path.decode()
+        parts = []
         headers = [
             header for header in request.headers.raw if header[0].lower() != b"content-length"
         ]

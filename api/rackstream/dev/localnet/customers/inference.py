@@ -116,7 +116,8 @@ class InferenceCustomers:
         self._asked = 0
 
     def _voucher_client(self, customer: Account, session: Account) -> httpx.AsyncClient:
-        opened, gateway = self.opened, dev_accounts.GATEWAY.address
+        opened = self.opened
+        gateway = dev_accounts.GATEWAY.address
         channel = VoucherChannel(
             Terms(opened.chain_id, opened.payments, gateway, opened.stablecoin),
             session.signer,
@@ -199,7 +200,8 @@ class InferenceCustomers:
                 # A slow gateway may not have seen the clock's jump yet, and then takes nothing.
                 is_free = _WRONG_EXPIRY in answer.text
             except (httpx.TransportError, Unavailable) as error:
-                why, is_refused = reason_of(error), False
+                why = reason_of(error)
+                is_refused = False
                 is_free = isinstance(error, httpx.ConnectError)
             self.chain.supervisor.check()
             if is_refused or deadline.has_passed():
@@ -250,7 +252,8 @@ class InferenceCustomers:
     async def _listed(self, customer: Account) -> list[dict[str, Any]]:
         """Fetch all receipts of a customer, authenticated by the customer's key."""
         headers = {"authorization": f"Bearer {ApiKey(customer.address, customer.key).text()}"}
-        entries, before = [], ""
+        entries = []
+        before = ""
         while True:
             page = (await self._get(f"/v1/receipts?limit=100{before}", headers)).json()
             entries += page["receipts"]

@@ -63,10 +63,10 @@ def plan_requests(trace: LlmTrace, hours: int, an_hour: int) -> RequestPlan:
         request = trace.requests[possible[number * len(possible) // count]]
         places[request.at_us * hours // (trace.span_us + 1)].append(request)
     return RequestPlan(
-        trace.name,
-        tuple(map(tuple, places)),
-        len(trace.requests),
-        len(trace.requests) - len(possible),
-        trace.rows_without_tokens,
-        trace.doubts,
+        name=trace.name,
+        hours=tuple(map(tuple, places)),
+        recorded=len(trace.requests),
+        left_out=len(trace.requests) - len(possible),
+        rows_without_tokens=trace.rows_without_tokens,
+        doubts=trace.doubts,
     )

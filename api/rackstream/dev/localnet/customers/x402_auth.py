@@ -57,12 +57,12 @@ class ExactAuth(httpx.Auth):
 
     def _authorize(self, offer: Offer, now: int) -> Authorization:
         return Authorization(
-            self._signer.address,
-            offer.pay_to,
-            offer.amount,
-            0,
-            now + offer.max_timeout_seconds,
-            Digest(secrets.token_bytes(32)),
+            payer=self._signer.address,
+            to=offer.pay_to,
+            value=offer.amount,
+            valid_after=0,
+            valid_before=now + offer.max_timeout_seconds,
+            nonce=Digest(secrets.token_bytes(32)),
         )
 
     def _sign(self, authorization: Authorization, offer: Offer) -> Payment:

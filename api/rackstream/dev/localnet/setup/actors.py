@@ -76,20 +76,24 @@ class Actors:
         """Have the KYC provider admit a wallet, unless the wallet is already admitted."""
         if await self.platform.identity.attestation_of(investor.address) is not None:
             return
-        now, is_institution = await self.chain.now(), investor == dev_accounts.HOLDERS[0]
+        now = await self.chain.now()
+        is_institution = investor == dev_accounts.HOLDERS[0]
         attestation = Attestation(
-            investor.address,
-            investor_id_of(investor.name, "a demo keeps no secrets"),
-            country,
-            InvestorClass.INSTITUTION if is_institution else InvestorClass.PROFESSIONAL,
-            now,
-            now + days * SECONDS_A_DAY,
+            wallet=investor.address,
+            investor_id=investor_id_of(investor.name, "a demo keeps no secrets"),
+            country=country,
+            investor_class=InvestorClass.INSTITUTION
+            if is_institution
+            else InvestorClass.PROFESSIONAL,
+            issued_at=now,
+            expires_at=now + days * SECONDS_A_DAY,
         )
         await self.attest(attestation)
 
     async def attest(self, attestation: Attestation) -> None:
         """Sign an attestation as the KYC provider, and submit it on chain."""
-        identity, provider = self.platform.identity, dev_accounts.kyc_provider()
+        identity = self.platform.identity
+        provider = dev_accounts.kyc_provider()
         struct = astuple(attestation)
         digest = await self.chain.retry(lambda: identity.read("attestationDigest", struct))
         signature = provider.sign(digest)

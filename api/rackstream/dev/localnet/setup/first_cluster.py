@@ -59,7 +59,8 @@ class Recording:
 
     def telemetry(self, opened: LocalCluster) -> Telemetry:
         """Configure the agents to replay the trace from the cluster's first epoch."""
-        anchor_ms, layout = opened.first_epoch * EPOCH_SECONDS * 1_000, self.layout.text
+        anchor_ms = opened.first_epoch * EPOCH_SECONDS * 1_000
+        layout = self.layout.text
         return Telemetry(
             opened.gpus, self.agents, self.file, anchor_ms, self.is_repeated, layout=layout
         )
@@ -93,10 +94,12 @@ async def open_cluster(
 
     cluster_id = await next_cluster_id(actors)
     gpus = recording.gpus(cluster_id, anchor_ms)
-    cluster, financing = cluster_of(gpus, until_ms), None
+    cluster = cluster_of(gpus, until_ms)
+    financing = None
     if deliver_by is None:
         on_step(f"issuing the shares of {cluster.spec['gpuCount']!r} GPUs")
-        issuer, operator = account(dev_accounts.ISSUER), account(dev_accounts.OPERATOR)
+        issuer = account(dev_accounts.ISSUER)
+        operator = account(dev_accounts.OPERATOR)
         await issue(actors, cluster_id, cluster, issuer, operator, SUBSCRIPTIONS)
     else:
         on_step(f"offering the shares of {cluster.spec['gpuCount']!r} GPUs")

@@ -26,7 +26,8 @@ _VALID_SECONDS = 10 * YEAR_SECONDS
 
 async def fund_customers(actors: Actors) -> None:
     """Give customers dollars for leases. Voucher users also get a deposit and a session key."""
-    coin, waterfall = actors.platform.stablecoin, actors.platform.waterfall
+    coin = actors.platform.stablecoin
+    waterfall = actors.platform.waterfall
     for customer in dev_accounts.CUSTOMERS:
         await actors.fund(customer, CUSTOMER_FUNDS_USD6)
         await actors.chain.call(
@@ -40,7 +41,8 @@ async def fund_customers(actors: Actors) -> None:
 
 async def authorise(actors: Actors, payer: Account, key: Account, limit_usd6: int) -> None:
     """Authorise a session key of the payer at the gateway, with a limit."""
-    until, gateway = await actors.chain.now() + _VALID_SECONDS, dev_accounts.GATEWAY.address
+    until = await actors.chain.now() + _VALID_SECONDS
+    gateway = dev_accounts.GATEWAY.address
     await actors.run(payer, payments.authorise, key.address, gateway, limit_usd6, until)
 
 
@@ -70,6 +72,14 @@ async def sign_quote(
 ) -> SignedQuote:
     """Sign a quote whose price does not vary with load, so that each request's cost is known."""
     now = await actors.chain.now()
-    quote = Quote(cluster_id, model, price, price, now, now + _VALID_SECONDS, owner)
+    quote = Quote(
+        cluster_id=cluster_id,
+        model=model,
+        floor=price,
+        ceiling=price,
+        valid_from=now,
+        valid_until=now + _VALID_SECONDS,
+        model_owner=owner,
+    )
     message = await payments.quote_message(actors.platform, operator.address, quote)
     return SignedQuote(quote, operator.address, operator.signer.sign(message.digest))

@@ -77,7 +77,8 @@ class OfferingSetup:
         self, actors: Actors, cluster_id: int, cluster: ClusterFile, now: int, deliver_by: int
     ) -> None:
         """`deliver_by` is the Unix time after which GPUs are not paid for and lending ends."""
-        self._actors, self._chain = actors, actors.chain
+        self._actors = actors
+        self._chain = actors.chain
         self._offering = actors.platform.get(Offering)
         self._offered_at = now
         self._plan = _plan(cluster, now + local_financing.OPEN_SECONDS, deliver_by)
@@ -109,7 +110,9 @@ class OfferingSetup:
 
     async def allot(self) -> None:
         """Issue shares, refund an investor who lost admission, and pay the supplier's advance."""
-        actors, cluster_id, closes_at = self._actors, self._cluster_id, self._plan.sale.closes_at
+        actors = self._actors
+        cluster_id = self._cluster_id
+        closes_at = self._plan.sale.closes_at
         investor = dev_accounts.REFUNDED_INVESTOR
         await self._chain.move_to(closes_at)
         officer = dev_accounts.account(dev_accounts.COMPLIANCE).signer
@@ -128,7 +131,8 @@ class OfferingSetup:
 
     async def go_live(self) -> LocalFinancing:
         """Admit and fund the lenders, approve their deposits, and take the cluster live."""
-        actors, (loan,) = self._actors, self._plan.loans
+        actors = self._actors
+        (loan,) = self._plan.loans
         vehicle = Vehicle(self._chain.client, (await self._totals()).vehicle)
         (facility,) = await vehicle.facilities()
         for lender in dev_accounts.LENDERS:
@@ -141,12 +145,12 @@ class OfferingSetup:
         await actors.run(TRUSTEE, cluster_plans.go_live, self._cluster_id, _DELIVERY_NOTE)
         await self._note("The trustee certifies the GPUs, and the cluster goes live")
         return LocalFinancing(
-            self._offering.address,
-            vehicle.address,
-            facility,
-            self._plan.sale,
-            loan.principal_usd6,
-            tuple(self._steps),
+            offering=self._offering.address,
+            vehicle=vehicle.address,
+            facility=facility,
+            terms=self._plan.sale,
+            principal_usd6=loan.principal_usd6,
+            steps=tuple(self._steps),
         )
 
     async def _subscribe(self, investor: Account, shares: int) -> None:

@@ -59,18 +59,27 @@ async def post_offers(actors: Actors, first: LocalCluster, second_id: int) -> in
     Some offers may be skipped if users have changed a cluster's state.
     """
     expire_at = await actors.chain.now() + HOURS * EPOCH_SECONDS
-    operator, other = dev_accounts.account(dev_accounts.OPERATOR), dev_accounts.SECOND_OPERATOR
-    price_usd6, gpus = share_price_usd6(first.term("pricePaidUsd6")), first.term("gpuCount")
+    operator = dev_accounts.account(dev_accounts.OPERATOR)
+    other = dev_accounts.SECOND_OPERATOR
+    price_usd6 = share_price_usd6(first.term("pricePaidUsd6"))
+    gpus = first.term("gpuCount")
     for market in (
         _Market(
-            first.cluster_id,
-            price_usd6,
-            dev_accounts.HOLDERS[1],
-            operator,
-            max(gpus // 3, 1),
-            2_350_000,
+            cluster_id=first.cluster_id,
+            share_price_usd6=price_usd6,
+            seller=dev_accounts.HOLDERS[1],
+            operator=operator,
+            gpus=max(gpus // 3, 1),
+            rent_usd6=2_350_000,
         ),
-        _Market(second_id, 10 * USD, other, other, 4, SECOND_RENT_USD6),
+        _Market(
+            cluster_id=second_id,
+            share_price_usd6=10 * USD,
+            seller=other,
+            operator=other,
+            gpus=4,
+            rent_usd6=SECOND_RENT_USD6,
+        ),
     ):
         with suppress(Conflict, TransactionRefused, ContractReverted):
             await _post(actors, market)
@@ -92,7 +101,8 @@ async def _post(actors: Actors, market: _Market) -> None:
     of shares just below that price, and offers to lend half the issue price per share. The operator
     offers GPUs for lease.
     """
-    cluster_id, price = market.cluster_id, market.share_price_usd6
+    cluster_id = market.cluster_id
+    price = market.share_price_usd6
     for maker, is_sale, usd, price_bps in (
         (market.seller, True, 6_000, 10_200),
         (market.seller, True, 10_000, 10_500),
@@ -101,7 +111,14 @@ async def _post(actors: Actors, market: _Market) -> None:
         shares = min(usd * USD // price, _MAX_SHARES) * SHARE
         draft = OfferDraft(cluster_id, is_sale, shares, price * price_bps // BPS, HOURS)
         await actors.run(maker, _share_offer, draft)
-    loan = LoanOfferDraft(cluster_id, 20_000 * USD, price // 2, 1_100, 14, HOURS)
+    loan = LoanOfferDraft(
+        cluster_id=cluster_id,
+        amount_usd6=20_000 * USD,
+        limit_usd6_per_share=price // 2,
+        rate_bps=1_100,
+        notice_days=14,
+        hours=HOURS,
+    )
     await actors.run(_MAKER, _loan_offer, loan)
     gpu_offer = partial(
         leases.plan_offer,

@@ -35,7 +35,9 @@ from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.recordings.synthetic import SELF_MADE, self_made_rows
 from rackstream.types import ClusterId
 
-SECOND_GPUS, SECOND_IDLE_WATTS, SECOND_MAX_WATTS = 8, 60, 400
+SECOND_GPUS = 8
+SECOND_IDLE_WATTS = 60
+SECOND_MAX_WATTS = 400
 SECOND_FAMILY = "GH100"
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
 """The number of shares that each holder of the second cluster owns. A share costs $10."""
@@ -88,16 +90,17 @@ def synthetic_gpus(
 
 def second_telemetry(cluster_id: ClusterId, state: Path, anchor_ms: int) -> Telemetry:
     """Write the second cluster's trace to the folder `state`, and return its GPUs and agent."""
-    agent, trace = dev_accounts.SECOND_AGENT, state / "second-cluster.csv"
+    agent = dev_accounts.SECOND_AGENT
+    trace = state / "second-cluster.csv"
     gpus = synthetic_gpus(cluster_id, SECOND_GPUS, agent, trace, anchor_ms, with_pdis=True)
     return Telemetry(
-        gpus,
-        [agent],
-        trace,
-        anchor_ms,
-        True,
-        SECOND_IDLE_WATTS,
-        SECOND_MAX_WATTS,
+        gpus=gpus,
+        agents=[agent],
+        trace=trace,
+        anchor_ms=anchor_ms,
+        is_repeated=True,
+        idle_watts=SECOND_IDLE_WATTS,
+        max_watts=SECOND_MAX_WATTS,
         simulated_chips=SECOND_FAMILY,
     )
 
@@ -108,7 +111,8 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
     One customer is declared a related party. The operator also pays the cluster two days of income
     from outside the platform.
     """
-    cluster_id, operator = await next_cluster_id(actors), dev_accounts.SECOND_OPERATOR
+    cluster_id = await next_cluster_id(actors)
+    operator = dev_accounts.SECOND_OPERATOR
     gpus = second_telemetry(cluster_id, state, anchor_ms).gpus
     spec = spec_of(f"H100-NVL+{SECOND_FAMILY}", "us-east-1", SECOND_GPUS, 12_000 * USD, gpus) | {
         "gpuMaxPowerWatts": SECOND_MAX_WATTS,
@@ -118,7 +122,14 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
         "depreciationLifeSeconds": 4 * YEAR_SECONDS,
     }
     shares = sum(SECOND_HOLDERS.values()) * SHARE
-    cluster = ClusterFile("Rackstream Cluster 2", "RACK2", None, shares, spec, gpus)
+    cluster = ClusterFile(
+        name="Rackstream Cluster 2",
+        symbol="RACK2",
+        issuer=None,
+        authorised_shares=shares,
+        spec=spec,
+        gpus=gpus,
+    )
     await actors.fund(operator)
     await actors.admit(operator)
     await issue(actors, cluster_id, cluster, operator, operator, SECOND_HOLDERS)
@@ -133,7 +144,8 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
 
 async def open_offering(actors: Actors, documents: Path) -> None:
     """Offer shares of GPUs that are not bought yet, and write the prospectuses to `documents`."""
-    cluster_id, sponsor = await next_cluster_id(actors), dev_accounts.THIRD_OPERATOR
+    cluster_id = await next_cluster_id(actors)
+    sponsor = dev_accounts.THIRD_OPERATOR
     spec = spec_of("H200-SXM-141GB", "ap-southeast-1", 16, 35_000 * USD, None) | {
         "tariffUsd6PerKwh": 150_000,
         "contractedRateUsd6PerGpuHour": 250_000,
@@ -144,9 +156,15 @@ async def open_offering(actors: Actors, documents: Path) -> None:
     _write_prospectuses(documents, prospectus)
     sale = replace(plan.sale, prospectus=hashlib.sha256(prospectus).digest())
     cluster = ClusterFile(
-        "Rackstream Cluster 3", "RACK3", None, sale.hard_cap * SHARE, spec, None,
-        replace(plan, sale=sale), Forecast(2_500_000, 7_000, is_stated=True),
-    )  # fmt: skip
+        name="Rackstream Cluster 3",
+        symbol="RACK3",
+        issuer=None,
+        authorised_shares=sale.hard_cap * SHARE,
+        spec=spec,
+        gpus=None,
+        offering=replace(plan, sale=sale),
+        forecast=Forecast(2_500_000, 7_000, is_stated=True),
+    )
     await actors.fund(sponsor)
     await offer(actors, cluster_id, cluster, sponsor)
     for investor, shares in _SUBSCRIPTIONS.items():

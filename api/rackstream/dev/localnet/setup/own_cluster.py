@@ -69,7 +69,8 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
         gpu_model=(found.model or "GPU") if isinstance(found, Hardware) else _SYNTHETIC,
         uuids=found.uuids if isinstance(found, Hardware) else [],
     )
-    gpus, model = telemetry_of(own, state).gpus, gpu_model_or_guess(own.gpu_model)
+    gpus = telemetry_of(own, state).gpus
+    model = gpu_model_or_guess(own.gpu_model)
     spec = spec_of(model.name, "local", len(gpus), model.dollars * USD, gpus) | {
         # A driver can allow more than the board power, and energy above the maximum is not paid.
         "gpuMaxPowerWatts": model.max_watts * 5 // 4 if is_real else model.max_watts,
@@ -77,7 +78,14 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
         "contractedRateUsd6PerGpuHour": 0,
     }
     shares = model.dollars * len(gpus) // _SHARE_PRICE_USD
-    cluster = ClusterFile("This machine", "MINE", None, shares * SHARE, spec, gpus)
+    cluster = ClusterFile(
+        name="This machine",
+        symbol="MINE",
+        issuer=None,
+        authorised_shares=shares * SHARE,
+        spec=spec,
+        gpus=gpus,
+    )
     await issue(actors, own.cluster_id, cluster, _OPERATOR, _OPERATOR, {_HOLDER: shares})
     await offers.sell(actors, _HOLDER, own.cluster_id, shares // 2, _SHARE_PRICE_USD * USD)
     return own
@@ -85,14 +93,24 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
 
 def telemetry_of(own: OwnCluster, state: Path) -> Telemetry:
     """Return the cluster's GPUs and agent. For a synthetic GPU, also write a trace to `state`."""
-    cluster_id, agent = ClusterId(own.cluster_id), dev_accounts.OWN_AGENT
-    anchor_ms, model = own.since * 1_000, gpu_model_or_guess(own.gpu_model)
+    cluster_id = ClusterId(own.cluster_id)
+    agent = dev_accounts.OWN_AGENT
+    anchor_ms = own.since * 1_000
+    model = gpu_model_or_guess(own.gpu_model)
     if own.uuids:
         gpus = Hardware(own.uuids, {}).manifest(cluster_id, agent.address, own.since)
         return Telemetry(gpus, [agent], None, anchor_ms, is_repeated=False, is_measured=True)
     trace = state / "own-cluster.csv"
     gpus = synthetic_gpus(cluster_id, 1, agent, trace, anchor_ms)
-    return Telemetry(gpus, [agent], trace, anchor_ms, True, model.idle_watts, model.max_watts)
+    return Telemetry(
+        gpus=gpus,
+        agents=[agent],
+        trace=trace,
+        anchor_ms=anchor_ms,
+        is_repeated=True,
+        idle_watts=model.idle_watts,
+        max_watts=model.max_watts,
+    )
 
 
 async def sell(

@@ -23,7 +23,8 @@ async def deploy(actors: Actors) -> None:
 
     A record left by another local chain is replaced. Other mismatches raise RecordMismatch.
     """
-    platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
+    platform = actors.platform
+    deployer = account(dev_accounts.DEPLOYER)
     if await verification.is_of_another_local_chain(platform):
         recording.save(platform, deployments.new(platform.chain_id))
     await recording.recover(platform)
@@ -47,7 +48,8 @@ async def deploy(actors: Actors) -> None:
 
 async def add_market(actors: Actors) -> None:
     """Deploy the market contracts that an older deployment lacks. They need no roles."""
-    platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
+    platform = actors.platform
+    deployer = account(dev_accounts.DEPLOYER)
     treasury = account(dev_accounts.ADMIN).address
     for name in rollout.missing_contracts(platform):
         if name in MARKET:
@@ -62,7 +64,8 @@ async def register_reporters(
     admin: Account | int = dev_accounts.ORACLE_ADMIN,
 ) -> None:
     """Register the local reporters, and activate them as the oracle's reporter set."""
-    platform, wanted = actors.platform, [member.address for member in members]
+    platform = actors.platform
+    wanted = [member.address for member in members]
     if list(await platform.oracle.read("reporters")) == wanted:
         return
     registry = platform.contract("ReporterRegistry")

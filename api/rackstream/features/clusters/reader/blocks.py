@@ -191,7 +191,15 @@ class ChainReader:
             self._contracts.oracle.reporters(block=block.number),
             self._contracts.oracle.quorum(block=block.number),
         )
-        return BlockReader(self._contracts, block, count, reporters, quorum, held, self._accounts)
+        return BlockReader(
+            _contracts=self._contracts,
+            block=block,
+            cluster_count=count,
+            reporters=reporters,
+            quorum=quorum,
+            _held=held,
+            _turns=self._accounts,
+        )
 
 
 @dataclass(eq=False)
@@ -286,7 +294,8 @@ class _Contracts:
 
     def forget(self) -> None:
         """Clear the cache, because the node may now serve another chain."""
-        self._shares, self._names = {}, {}
+        self._shares = {}
+        self._names = {}
 
     async def read_cluster(self, cluster_id: ClusterId, block: Block) -> ClusterReading:
         at = block.number
@@ -304,7 +313,13 @@ class _Contracts:
         )
         assurance = await read_assurance(self._platform, cluster_id, spec.gpu_model, block)
         return ClusterReading(
-            cluster_id, registered, spec, ReportsReading(*reports), income, share, assurance
+            id=cluster_id,
+            registered=registered,
+            spec=spec,
+            reports=ReportsReading(*reports),
+            income=income,
+            share=share,
+            assurance=assurance,
         )
 
     async def read_account(
@@ -318,7 +333,8 @@ class _Contracts:
         """Find the clusters whose shares or income `owner` received in blocks `first` to `last`."""
         registered = (event.fields for event in await self._registered.until(last))
         clusters = {fields["share"]: ClusterId(fields["clusterId"]) for fields in registered}
-        shares, events = list(clusters), contract_abi(ClusterShare.ABI).events
+        shares = list(clusters)
+        events = contract_abi(ClusterShare.ABI).events
         receipts = [events[name].topic for name in ("Transfer", "HolderRecovered")]
         found = await map_concurrently(
             lambda at: self._platform.client.logs(
@@ -351,7 +367,9 @@ class _Contracts:
             share.stream_state(block=at),
             share.stream_ends(block=at),
         )
-        return ShareReading(share.address, name, symbol, supply, stream, ends)
+        return ShareReading(
+            address=share.address, name=name, symbol=symbol, supply=supply, stream=stream, ends=ends
+        )
 
     async def _name_of(self, share: ClusterShare, at: int) -> tuple[str, str]:
         known = self._names.get(share.address)

@@ -60,11 +60,13 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
     if await governance_of(vehicle):
         # Going live added this margin. The test must end before it, but can be evaluated in it.
         deliver_by -= await vehicle.read("DISPUTE_MARGIN_SECONDS")
-        is_in_time, parties = ends_at <= deliver_by, "Sponsor, trustee and holders"
+        is_in_time = ends_at <= deliver_by
+        parties = "Sponsor, trustee and holders"
     else:
         has_margin = deliver_by - ends_at >= OLD_MARGIN_SECONDS
         ends_at += await platform.oracle.dispute_window_seconds()
-        is_in_time, parties = ends_at < deliver_by, "Sponsor and trustee"
+        is_in_time = ends_at < deliver_by
+        parties = "Sponsor and trustee"
         if is_in_time and not has_margin:
             return f"Warning: {dispute_risk(cluster_id, deliver_by)}"
     if is_in_time:

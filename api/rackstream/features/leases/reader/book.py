@@ -181,7 +181,8 @@ def _rented(event: DecodedEvent, offer: LeaseOffer) -> GpuLease:
 
 
 def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
-    fields, tx_hash = event.fields, event.log.tx_hash
+    fields = event.fields
+    tx_hash = event.log.tx_hash
     if event.name == "KeySet":
         return replace(lease, ssh_key=fields["sshKey"])
     if event.name == "Placed":

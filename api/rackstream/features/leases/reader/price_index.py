@@ -77,7 +77,8 @@ class GpuPrice:
     @property
     def median_usd6(self) -> int | None:
         """The median price; None if there are too few leases or lessees, or too little rent."""
-        counted, total = self.counted, self.gpu_hours
+        counted = self.counted
+        total = self.gpu_hours
         if len(counted) < MIN_LEASES or self.lessees < MIN_LESSEES:
             return None
         sums = zip(counted, accumulate(lease.gpu_hours for lease in counted), strict=True)
@@ -127,7 +128,8 @@ class NewLeaseReader:
 
     async def _rented_after(self, book: LeaseBook, second: int) -> list[GpuLease]:
         leases = list(book.leases.values())
-        low, high = 0, len(leases)
+        low = 0
+        high = len(leases)
         while low < high:
             middle = (low + high) // 2
             if (await self._client.block(leases[middle].rented_block)).time > second:
@@ -142,14 +144,14 @@ def _indexed(
 ) -> IndexedLease:
     posted = book.offers[lease.offer_id]
     return IndexedLease(
-        lease.lease_id,
-        lease.rented_block,
-        split_name(posted.gpu_model).base,
-        posted.region,
-        lease.lessee,
-        lease.gpus * (lease.until_epoch - lease.from_epoch),
-        lease.price_usd6_per_gpu_hour,
-        any(
+        lease_id=lease.lease_id,
+        block=lease.rented_block,
+        gpu_model=split_name(posted.gpu_model).base,
+        region=posted.region,
+        lessee=lease.lessee,
+        gpu_hours=lease.gpus * (lease.until_epoch - lease.from_epoch),
+        price_usd6=lease.price_usd6_per_gpu_hour,
+        is_related=any(
             account == posted.offer.maker or (lease.cluster_id, account) in related
             for account in (lease.lessee, lease.holder)
         ),

@@ -81,9 +81,11 @@ async def list_calls(run: Run, cluster_id: int) -> None:
     from rackstream.features.loans.reader.vehicles import debts_of, pending_calls
     from rackstream.features.offerings.reader.vehicles import vehicle_of
 
-    platform, lines = run.platform, []
+    platform = run.platform
+    lines = []
     vehicle = await vehicle_of(platform, cluster_id)
-    calls, now = await pending_calls(platform, vehicle), await platform.now()
+    calls = await pending_calls(platform, vehicle)
+    now = await platform.now()
     for call in calls:
         title, *terms = await describe(platform, vehicle, VehicleCall(call.target, call.data))
         progress = [*describe_answers(call), describe_state(call, cluster_id, now)]

@@ -135,11 +135,13 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facilities_of, offered_vehicle_of
 
-    lender, paid = owner or run.address, 0
+    lender = owner or run.address
+    paid = 0
     sent = await run.send(await lending.claim(run.platform, run.address, cluster_id, lender))
     for facility in await facilities_of(await offered_vehicle_of(run.platform, cluster_id)):
         for event in sent.events(facility, "LenderPaid"):
-            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+            usd6 = event.fields["amountUsd6"]
+            payee = event.fields["payee"]
             paid += usd6
             run.say(f"{price(usd6)} paid to {payee}", paidUsd6=str(paid))
     if not paid:

@@ -31,7 +31,8 @@ BLOCKING_MAX_HOLDING: Final = 1
 """A `maxHolding` that blocks a loan: nobody can receive vault shares, so nobody can deposit."""
 
 _LOAN_PAYEE: Final = "The money goes to"
-_AGENT, _LARGEST = "The lenders’ agent is", "the largest lender"
+_AGENT = "The lenders’ agent is"
+_LARGEST = "the largest lender"
 
 _PROCEEDS: Final = ("the sale", "the insurance money", "the proceeds")
 
@@ -93,7 +94,8 @@ def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
         return f"{verb} lenders of these countries in loan {loans.index(countries[0]) + 1}"
     if found is None or found[0] not in loans:
         return None
-    rank, (_, max_holding, *_) = loans.index(found[0]) + 1, found[1]
+    rank = loans.index(found[0]) + 1
+    _, max_holding, *_ = found[1]
     if max_holding == BLOCKING_MAX_HOLDING:
         return f"Block deposits to loan {rank}, and transfers of its vault shares"
     return f"Change who may lend to loan {rank} and hold its vault shares"
@@ -334,7 +336,8 @@ class CallPage:
 
     @property
     def waits(self) -> str:
-        ready_at, waits_for = self.call.ready_at, self.call.waits_for
+        ready_at = self.call.ready_at
+        waits_for = self.call.waits_for
         is_silent = not {Office.SPONSOR, Office.HOLDERS} & self.call.consents.keys()
         if Office.SPONSOR in waits_for:
             return "The sponsor objects."

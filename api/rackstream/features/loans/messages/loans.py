@@ -62,7 +62,8 @@ class LoanPage:
     @property
     def next_payment(self) -> str:
         """Explain the next payment as the scheduled amount, adjusted for arrears or prepayments."""
-        due, at = self.reading.next_due_usd6, self.reading.next_due_at
+        due = self.reading.next_due_usd6
+        at = self.reading.next_due_at
         scheduled = next((part.amount_usd6 for part in self.instalments if part.due_at == at), 0)
         # Compute in cents, so that the amounts in the sentence add up.
         difference = (due // CENT - scheduled // CENT) * CENT
@@ -81,7 +82,8 @@ class LoanPage:
 
 def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     """Yield lines that describe a loan: its name and address, then its terms, indented."""
-    terms, periods = loan.state.terms, len(loan.service.table)
+    terms = loan.state.terms
+    periods = len(loan.service.table)
     name = loan.name if loan.name.startswith(f"Loan {rank} ") else f"Loan {rank}, {loan.name}"
     yield f"{name}, {loan.address}"
     if not terms.lend_until:
@@ -119,7 +121,9 @@ def describe_change(change: Change) -> str:
 def loan_warnings(reading: LoansReading, rank: int) -> list[str]:
     """List the warnings for the lenders of the loan at `rank`. They are warned if the loan that it
     refinances is not fully repaid, or if the contracts predate 0.4.0 and have known risks."""
-    risks, loan, found = reading.old_risks, reading.loans[rank - 1], []
+    risks = reading.old_risks
+    loan = reading.loans[rank - 1]
+    found = []
     if risks is None:
         return [
             f"Warning: loan {number} is still owed {dollars(old.debt_usd6)}. Whatever deposits"

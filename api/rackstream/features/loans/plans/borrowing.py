@@ -100,8 +100,10 @@ async def _compare_with_income(
     If not, raise Conflict. Return a warning instead in three cases: `takes_risk` is set, a new
     cluster takes a long loan, or the loan refinances another one without raising the payments.
     """
-    reader, block = LoanReader(platform), await platform.client.block()
-    reading, since = await reader.read(cluster_id, block), block.time - PERIOD_SECONDS
+    reader = LoanReader(platform)
+    block = await platform.client.block()
+    reading = await reader.read(cluster_id, block)
+    since = block.time - PERIOD_SECONDS
     table = tuple(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))
     service = DebtService(loan.principal_usd6, loan.rate_bps, block.time, table)
     due = burden = service.burden_up(block.time)
@@ -151,7 +153,8 @@ async def refinancing(
         )
     if not await old.read("isRepaying", block=NEXT_BLOCK):
         raise Conflict("this loan owes nothing, or still takes deposits", value=old.address)
-    debt, rate_bps = await old.debt_usd6(block=NEXT_BLOCK), (await old.loan()).terms.rate_bps
+    debt = await old.debt_usd6(block=NEXT_BLOCK)
+    rate_bps = (await old.loan()).terms.rate_bps
     if principal_usd6 is None:
         seconds = max(terms["lend_until"] - await platform.now(), 0)
         needed = debt + interest_up(debt, rate_bps, seconds)
@@ -204,7 +207,8 @@ async def _open(
 
 async def _require_accepted(vehicle: Vehicle) -> None:
     hardware = await vehicle.hardware(block=NEXT_BLOCK)
-    accepted, planned = hardware.accepted_gpus, hardware.planned_gpus
+    accepted = hardware.accepted_gpus
+    planned = hardware.planned_gpus
     if accepted < planned:
         raise Conflict(
             f"{accepted:,} of {planned:,} GPUs are accepted. An open loan keeps its payee: if the"
@@ -267,10 +271,12 @@ async def winding_up(
     _, is_in_default = await vehicle.lead_agent(block=NEXT_BLOCK)
     floor = None
     if governance := await governance_of(vehicle):
-        wait, reason = await governance.auction.read("BIDDING_SECONDS"), "bidding"
+        wait = await governance.auction.read("BIDDING_SECONDS")
+        reason = "bidding"
         floor = await governance.auction.floor_usd6(block=NEXT_BLOCK)
     else:
-        wait, reason = await vehicle.read("NOTICE_SECONDS"), "notice"
+        wait = await vehicle.read("NOTICE_SECONDS")
+        reason = "notice"
     min_usd6 = debt
     for facility in await facilities_of(vehicle) if debt else ():
         loan = await facility.loan(block=NEXT_BLOCK)

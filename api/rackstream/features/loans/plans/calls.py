@@ -172,7 +172,9 @@ async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -
     """
     if (payee := new_payee_of(call.data)) is None or await governance_of(vehicle):
         return []
-    identity, now, blocks = platform.identity, await platform.now(), []
+    identity = platform.identity
+    now = await platform.now()
+    blocks = []
     for facility in await facilities_of(vehicle):
         loan = await facility.loan()
         if loan.starts_at <= now or loan.terms.payee == payee:

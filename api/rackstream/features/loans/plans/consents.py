@@ -36,7 +36,8 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
     blocks = await loan_blocks(platform, vehicle, call)
-    steps, terms = [], []
+    steps = []
+    terms = []
     for each in (*blocks, *await country_exclusions(platform, cluster_id, call), call):
         terms += await describe(platform, vehicle, each)
         known = pending.get(each.id)
@@ -68,11 +69,13 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
     Raises NotFound, NotReady or InsufficientFunds.
     """
     vehicle = await vehicle_of(platform, cluster_id)
-    pending, now = await find_call(platform, cluster_id, call_id), await platform.now()
+    pending = await find_call(platform, cluster_id, call_id)
+    now = await platform.now()
     if pending.ready_at is None or pending.ready_at > now:
         state = describe_state(pending, cluster_id, now)
         raise NotReady(f"this cannot be done yet: it {state}", value=now, limit=pending.ready_at)
-    call, approval = VehicleCall(pending.target, pending.data), None
+    call = VehicleCall(pending.target, pending.data)
+    approval = None
     terms = await describe(platform, vehicle, call)
     if (sale := call.arguments("Vehicle", "windUp")) is not None:
         payer, price_usd6, *_ = sale
@@ -110,14 +113,16 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
 async def _ready(
     platform: Platform, vehicle: Vehicle, calls: list[VehicleCall]
 ) -> list[VehicleCall]:
-    pending, now = await pending_calls(platform, vehicle), await platform.now()
+    pending = await pending_calls(platform, vehicle)
+    now = await platform.now()
     ids = {known.id for known in pending if known.ready_at is not None and known.ready_at <= now}
     return [call for call in calls if call.id in ids]
 
 
 async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) -> Plan:
     """Plan to revoke the buyer's stablecoin approval, after the sale has failed."""
-    vehicle, coin = await vehicle_of(platform, cluster_id), platform.stablecoin
+    vehicle = await vehicle_of(platform, cluster_id)
+    coin = platform.stablecoin
     if not await coin.allowance(buyer, vehicle.address):
         return Plan()
     return Plan.of(coin.step("approve", vehicle.address, 0, text="Withdraw the price’s approval."))

@@ -26,7 +26,9 @@ async def country_exclusions(
     countries = list((await reader.term_sheet(offering, block)).excluded_countries)
     if not countries:
         return []
-    identity, loan, calls = platform.identity, call.target, []
+    identity = platform.identity
+    loan = call.target
+    calls = []
     *others, excludes_countries = await identity.read("limitsOf", loan)
     if not excludes_countries:
         calls.append(VehicleCall.to(identity, "scheduleLimits", loan, (*others, True)))

@@ -58,10 +58,8 @@ async def fund(
 ) -> Plan:
     """Plan a deposit to a cluster's loan. Raises LendingRefused or InsufficientFunds."""
     vehicle = await offered_vehicle_of(platform, cluster_id)
-    facility, text = (
-        await facility_of(vehicle, rank),
-        f"Lend {price(usd6)} to cluster {cluster_id}.",
-    )
+    facility = await facility_of(vehicle, rank)
+    text = f"Lend {price(usd6)} to cluster {cluster_id}."
     debt, limit = await facility.lendable(block=NEXT_BLOCK)
     is_all = limit is LendingLimit.REFINANCED_DEBT and usd6 > debt and await keeps_promises(vehicle)
     if is_all:
@@ -216,7 +214,8 @@ async def repay(
     stablecoin approval. Raises InsufficientFunds."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
     repayable = debt = await facility.debt_usd6(block=NEXT_BLOCK)
-    loan, owed = await facility.loan(block=NEXT_BLOCK), f"the lenders are owed {price(debt)}"
+    loan = await facility.loan(block=NEXT_BLOCK)
+    owed = f"the lenders are owed {price(debt)}"
     is_retired = (await platform.cluster(cluster_id)).status is ClusterStatus.RETIRED
     if debt and not is_retired and await platform.now() < loan.starts_at:
         repayable = max(debt - loan.principal_usd6, 0)

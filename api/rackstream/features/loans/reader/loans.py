@@ -192,23 +192,25 @@ class LoanReader:
         unpaid = unsold * accepted // (hardware.planned_gpus or 1) - financing.lent_usd6
         has_vote, promises = await self._offerings.rules(vehicle, at)
         return LoansReading(
-            cluster_id,
-            vehicle.address,
-            hardware,
-            financing,
-            value,
-            loans,
-            await self._coverage(cluster_id, loans, block),
-            None if has_vote else await self._old_risks(cluster_id, hardware, loans, at),
-            promises.lenders,
-            min(max(unpaid, 0), await self._lendable_usd6(vehicle, loans, block.time)),
+            cluster_id=cluster_id,
+            vehicle=vehicle.address,
+            hardware=hardware,
+            financing=financing,
+            value_usd6=value,
+            loans=loans,
+            coverage=await self._coverage(cluster_id, loans, block),
+            old_risks=None if has_vote else await self._old_risks(cluster_id, hardware, loans, at),
+            promises=promises.lenders,
+            undrawn_usd6=min(max(unpaid, 0), await self._lendable_usd6(vehicle, loans, block.time)),
         )
 
     async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
         """Sum what can still be lent for hardware, excluding loans reserved for refinancing."""
-        limits, usd6 = await self._offerings.loan_limits(vehicle.address), 0
+        limits = await self._offerings.loan_limits(vehicle.address)
+        usd6 = 0
         for loan in loans:
-            state, limit = loan.state, limits[loan.address]
+            state = loan.state
+            limit = limits[loan.address]
             if not limit.is_spare and now < state.starts_at:
                 usd6 += state.terms.principal_usd6 - state.lent_usd6
             elif not limit.is_spare and not state.lent_usd6:
@@ -235,7 +237,8 @@ class LoanReader:
         return OldRisks(change, frozenset(lost_agents))
 
     async def _read_loan(self, address: Address, assigned_usd6: int, block: Block) -> LoanReading:
-        facility, at = Facility(self._platform.client, address), block.number
+        facility = Facility(self._platform.client, address)
+        at = block.number
         name, state, debt, is_in_default, (lendable, limit), table = await asyncio.gather(
             facility.name(block=at),
             facility.loan(block=at),
@@ -254,20 +257,22 @@ class LoanReader:
             next_due = max(due - assigned_usd6, 0)
         agent_shares = await facility.balance_of(state.terms.agent, block=at) if debt else 0
         return LoanReading(
-            address,
-            name,
-            state,
-            service,
-            debt,
-            service.late_seconds(debt, block.time),
-            is_in_default,
-            lendable,
-            limit,
-            0 if state.lent_usd6 else await facility.min_mint(block=at),
-            assigned_usd6,
-            next_due_at if next_due else 0,
-            next_due,
-            await facility.owed_usd6(agent_shares, block=at) if agent_shares else 0,
+            address=address,
+            name=name,
+            state=state,
+            service=service,
+            debt_usd6=debt,
+            late_seconds=service.late_seconds(debt, block.time),
+            is_in_default=is_in_default,
+            lendable_usd6=lendable,
+            limit=limit,
+            min_deposit_usd6=0 if state.lent_usd6 else await facility.min_mint(block=at),
+            assigned_usd6=assigned_usd6,
+            next_due_at=next_due_at if next_due else 0,
+            next_due_usd6=next_due,
+            agent_stake_usd6=await facility.owed_usd6(agent_shares, block=at)
+            if agent_shares
+            else 0,
         )
 
     async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:
@@ -319,7 +324,8 @@ async def read_all_loans(
     platform: Platform, block: Block
 ) -> tuple[list[LoansReading], dict[int, str]]:
     """Read the loans of all clusters. Also returns an error message for each unreadable cluster."""
-    readings, failures = [], {}
+    readings = []
+    failures = {}
     for cluster_id in range(1, await platform.registry.cluster_count(block=block.number) + 1):
         try:
             if reading := await read_loans(platform, cluster_id, block):
@@ -364,5 +370,15 @@ async def read_lent(
     if unbooked := max(assigned - state.booked_usd6, 0):
         # The same calculation as `Facility._divide`.
         earned += shares * (((unbooked << _INDEX_FRACTION_BITS) + state.remainder) // supply)
-    owed, claimable = await facility.owed_usd6(shares, block=at), earned >> _INDEX_FRACTION_BITS
-    return LentReading(cluster_id, loan, name, owed, claimable, claimed, shares, unbooked)
+    owed = await facility.owed_usd6(shares, block=at)
+    claimable = earned >> _INDEX_FRACTION_BITS
+    return LentReading(
+        cluster_id=cluster_id,
+        loan=loan,
+        name=name,
+        owed_usd6=owed,
+        claimable_usd6=claimable,
+        claimed_usd6=claimed,
+        vault_shares=shares,
+        unbooked_usd6=unbooked,
+    )

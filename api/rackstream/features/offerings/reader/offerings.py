@@ -135,7 +135,8 @@ class OfferingReader:
     ) -> tuple[bool, Promises]:
         """Return whether a Vehicle's holders can vote, and the promises of its contract release."""
         if vehicle.address not in self._rules:
-            code, hardware = await vehicle.client.code_at(vehicle.address), await vehicle.hardware()
+            code = await vehicle.client.code_at(vehicle.address)
+            hardware = await vehicle.hardware()
             release = self._platform.releases.find_by_code(Vehicle.ABI, code)
             has_vote = await governance_of(vehicle, block=block) is not None
             caps = (await vehicle.read("routineLimits"))[1:] if has_vote else (0, 0)
@@ -151,8 +152,10 @@ class OfferingReader:
         return await read_loan_limits(Vehicle(self._platform.client, vehicle))
 
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
-        platform, at = self._platform, block.number
-        registry, identities = platform.registry, platform.identity
+        platform = self._platform
+        at = block.number
+        registry = platform.registry
+        identities = platform.identity
         constituted, cluster, (spec, _), loans, available_only = await asyncio.gather(
             self.constitution(offering.cluster_id, at),
             registry.cluster(offering.cluster_id, block=at),
@@ -165,7 +168,8 @@ class OfferingReader:
         limits = await identities.read("limitsOf", share, block=at)
         excluded = {}
         if limits.excludesCountries:
-            names, start = ["CountryExclusionChanged"], constituted.log.block_number
+            names = ["CountryExclusionChanged"]
+            start = constituted.log.block_number
             changes = FollowedEvents(identities, names, start, [address_word(share)])
             for change in await self._exclusions.setdefault(share, changes).until(at):
                 excluded[change.fields["country"]] = change.fields["excluded"]
@@ -173,15 +177,15 @@ class OfferingReader:
         charter = constituted.fields["charter"]
         assurance = await read_assurance(platform, offering.cluster_id, spec.gpu_model, block)
         return TermSheet(
-            offering.terms,
-            spec,
-            charter,
-            limits,
-            countries,
-            list(loans.values()),
-            block.time,
-            assurance,
-            offering.promises.holders,
+            sale=offering.terms,
+            spec=spec,
+            charter=charter,
+            limits=limits,
+            excluded_countries=countries,
+            loans=list(loans.values()),
+            now=block.time,
+            assurance=assurance,
+            promises=offering.promises.holders,
             has_vote=offering.has_vote,
             pays_available_only=bool(available_only),
             forecast=await self._forecast(constituted.log.tx_hash, constituted.log.block_number),
@@ -205,7 +209,8 @@ class OfferingReader:
 
     @cached()
     async def _constitution(self, vehicle: Address, offer: Log) -> DecodedEvent:
-        contract, at = Vehicle(self._platform.client, vehicle), offer.block_number
+        contract = Vehicle(self._platform.client, vehicle)
+        at = offer.block_number
         for event in await contract.events(["VehicleConstituted"], from_block=at, to_block=at):
             return event
         raise Unavailable(f"the node has no event with the charter of the Vehicle {vehicle}")

@@ -43,7 +43,8 @@ async def read_terms(platform: Platform, offering: OfferingReading) -> list[Term
 
 def require_prospectus(path: Path, offering: OfferingReading) -> None:
     """Raise Incoherent unless the file is the offering's prospectus."""
-    found, expected = sha256_of(path).hex(), offering.terms.prospectus.hex()
+    found = sha256_of(path).hex()
+    expected = offering.terms.prospectus.hex()
     if found != expected:
         raise Incoherent(
             f"{path} is not the prospectus of cluster {offering.cluster_id}: its SHA-256 is"

@@ -228,7 +228,8 @@ async def quote(
         input_ if input_ceiling is None else input_ceiling,
         output if output_ceiling is None else output_ceiling,
     )
-    floor, now = Price(input_, output), await run.platform.now()
+    floor = Price(input_, output)
+    now = await run.platform.now()
     prices = Quote(
         ClusterId(cluster_id), name, floor, ceiling, now, until, model_owner, cached_input
     )

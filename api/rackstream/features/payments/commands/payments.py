@@ -220,7 +220,8 @@ async def sweep(run: Run, /, **search: Any) -> None:
     from rackstream.chain.signer import StepsFailed
     from rackstream.features.payments import messages, plans
 
-    platform, found = run.platform, await _find_stuck(run, **search)
+    platform = run.platform
+    found = await _find_stuck(run, **search)
     if not found:
         run.say(_NOTHING_STUCK)
     for stuck in found:

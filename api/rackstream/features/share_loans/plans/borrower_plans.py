@@ -103,7 +103,8 @@ async def _outlook(
     units: int,
 ) -> str:
     """Describe how the shares' income compares with the interest, and the risks of an auction."""
-    client, terms = context.contract.client, offer.terms
+    client = context.contract.client
+    terms = offer.terms
     value = await context.reader.values.read(loan.cluster_id, await client.block())
     assert value is not None, "the borrower has shares"
     held = units + await share.balance_of(await context.contract.wallet_of(loan))
@@ -132,7 +133,8 @@ async def _shares_to_add(
     amount_usd6: int,
     units: int | None,
 ) -> int:
-    terms, wallet = offer.terms, await context.contract.wallet_of(loan)
+    terms = offer.terms
+    wallet = await context.contract.wallet_of(loan)
     min_holding, *_ = await context.platform.identity.read("limitsOf", share.address)
     held = await share.read("availableBalanceOf", wallet)
     available = await share.read("availableBalanceOf", context.account)
@@ -159,12 +161,14 @@ async def plan_repayment(
 ) -> Plan:
     """Plan to repay `amount_usd6` of a loan, or all of it if that is None."""
     position = await context.position(loan)
-    debt, stored = position.debt_usd6, position.stored
+    debt = position.debt_usd6
+    stored = position.stored
     if not debt:
         raise ShareLoanRefused(words.NO_DEBT, value=loan.borrower)
     if amount_usd6 is None or amount_usd6 >= debt:
         # The contract takes only what is owed. Allow a day's interest in case mining is slow.
-        due, max_usd6 = debt, debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
+        due = debt
+        max_usd6 = debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
         text = f"You repay the whole loan: {price(debt)}, and the interest until it is confirmed."
     else:
         require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
@@ -228,7 +232,8 @@ async def plan_price(
         ("price", price_usd6, 0, UINT64_MAX, price),
         ("number of hours", hours, 1, MAX_HOURS, str),
     )
-    position, until = await context.position(loan), context.moment.time + hours * EPOCH_SECONDS
+    position = await context.position(loan)
+    until = context.moment.time + hours * EPOCH_SECONDS
     text = "You withdraw your price."
     if price_usd6:
         min_holding = position.stored.least_holding
@@ -253,7 +258,8 @@ async def wallet_attestation(
     with these details. Raises NotFound if the borrower's current wallet is frozen or not admitted.
     """
     identity = context.platform.identity
-    wallet, holder = await context.contract.wallet_of(loan), await context.contract.holder_of(loan)
+    wallet = await context.contract.wallet_of(loan)
+    holder = await context.contract.holder_of(loan)
     if holder is None or not await identity.can_receive(holder):
         raise NotFound(
             f"{loan.borrower} is frozen or has no valid attestation", value=loan.borrower

@@ -28,7 +28,8 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
     if reason := _not_for_sale(position):
         raise ShareLoanRefused(f"{reason} {done_before or ''}".strip(), value=units)
     await context.require_payable(context.account)
-    wallet, max_price = position.history.wallet, _max_price(position)
+    wallet = position.history.wallet
+    max_price = _max_price(position)
     held = await context.platform.stablecoin.balance_of(context.account)
 
     async def obstacle(quantity: int) -> str | None:

@@ -53,7 +53,14 @@ class ShareLoanContext:
             )
         moment = await ChainMoment.next(platform)
         book = await reader.book(moment.block)
-        return cls(account, platform, reader.contract, reader, moment, book)
+        return cls(
+            account=account,
+            platform=platform,
+            contract=reader.contract,
+            reader=reader,
+            moment=moment,
+            book=book,
+        )
 
     async def share_of(self, cluster_id: int) -> ClusterShare:
         """Return a cluster's share token. Raises UnknownCluster."""

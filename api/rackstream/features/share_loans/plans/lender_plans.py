@@ -48,16 +48,16 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
     await context.share_of(draft.cluster_id)
     now = context.moment.time
     offer = LoanOffer(
-        context.account,
-        draft.taker or ZERO_ADDRESS,
-        ClusterId(draft.cluster_id),
-        draft.amount_usd6,
-        draft.min_usd6,
-        draft.limit_usd6_per_share,
-        draft.rate_bps,
-        draft.notice_days,
-        now + draft.hours * EPOCH_SECONDS,
-        len(context.book.offers) & UINT32_MAX,
+        maker=context.account,
+        taker=draft.taker or ZERO_ADDRESS,
+        cluster_id=ClusterId(draft.cluster_id),
+        amount_usd6=draft.amount_usd6,
+        min_usd6=draft.min_usd6,
+        limit_usd6_per_share=draft.limit_usd6_per_share,
+        rate_bps=draft.rate_bps,
+        notice_days=draft.notice_days,
+        expires_at=now + draft.hours * EPOCH_SECONDS,
+        salt=len(context.book.offers) & UINT32_MAX,
     )
     await context.simulate("post", offer)
     await context.require_payable(context.account)
@@ -100,7 +100,8 @@ async def plan_cancel(context: ShareLoanContext, offer_id: str) -> Plan:
 async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     """Plan to call a loan, which gives the borrower notice to repay it."""
     position = await context.position(loan)
-    terms, now = position.history.offer.terms, context.moment.time
+    terms = position.history.offer.terms
+    now = context.moment.time
     text = (
         f"You call the loan, of which {price(position.debt_usd6)} are owed. Unless it is repaid, an"
         f" auction starts at {utc(now + terms.notice_days * SECONDS_A_DAY)}, at"

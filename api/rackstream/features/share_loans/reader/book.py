@@ -99,7 +99,8 @@ class LoanHistory:
 
     def record(self, entry: LoanEntry) -> None:
         self.entries.append(entry)
-        name, fields = entry.event.name, entry.event.fields
+        name = entry.event.name
+        fields = entry.event.fields
         if name == "Repaid":
             if fields["source"] == RepaymentSource.FORGIVENESS:
                 self.forgiven_usd6 += fields["interestUsd6"] + fields["principalUsd6"]
@@ -107,7 +108,9 @@ class LoanHistory:
                 self.interest_paid_usd6 += fields["interestUsd6"]
                 self.principal_paid_usd6 += fields["principalUsd6"]
             if not fields["debtUsd6"]:
-                self.is_open, self.notice_ends_at, self.asked_until = False, 0, 0
+                self.is_open = False
+                self.notice_ends_at = 0
+                self.asked_until = 0
         elif name in ("Called", "CallWithdrawn"):
             self.notice_ends_at = fields.get("noticeEndsAt", 0)
         elif name == "PriceAsked":
@@ -150,10 +153,15 @@ class ShareLoanBook:
     def after(self, entries: Sequence[LoanEntry]) -> ShareLoanBook:
         """Return a copy of the book with these events applied."""
         book = ShareLoanBook(
-            dict(self.offers), dict(self.loans), dict(self.owed_usd6),
-            Groups(self.standing), Groups(self.running), Groups(self.parties), Groups(self.sales),
-            Groups(self.makers),
-        )  # fmt: skip
+            offers=dict(self.offers),
+            loans=dict(self.loans),
+            owed_usd6=dict(self.owed_usd6),
+            standing=Groups(self.standing),
+            running=Groups(self.running),
+            parties=Groups(self.parties),
+            sales=Groups(self.sales),
+            makers=Groups(self.makers),
+        )
         for entry in entries:
             book._apply(entry, self)
         posted = (entry.event.fields for entry in entries if "offerId" in entry.event.fields)
@@ -164,7 +172,8 @@ class ShareLoanBook:
         return book
 
     def _apply(self, entry: LoanEntry, before: ShareLoanBook) -> None:
-        name, fields = entry.event.name, entry.event.fields
+        name = entry.event.name
+        fields = entry.event.fields
         if name == "OfferPosted":
             terms = LoanOffer(*fields["offer"])
             self._put_offer(PostedLoanOffer(fields["offerId"], terms, terms.amount_usd6))
@@ -195,7 +204,13 @@ class ShareLoanBook:
         offer = replace(self.offers[fields["offerId"]], left_usd6=fields["leftUsd6"])
         self._put_offer(offer)
         loan = LoanHistory(
-            loan_id, fields["wallet"], fields["lender"], offer, fields["amountUsd6"], time, time
+            id=loan_id,
+            wallet=fields["wallet"],
+            lender=fields["lender"],
+            offer=offer,
+            borrowed_usd6=fields["amountUsd6"],
+            borrowed_at=time,
+            collected_at=time,
         )
         if earlier := self.loans.pop(loan_id, None):
             loan.entries = earlier.entries

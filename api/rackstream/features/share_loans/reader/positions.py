@@ -97,7 +97,8 @@ class LoanPosition:
     @property
     def floor_usd6(self) -> int:
         """The lowest price at which a share can be sold now; 0 if there are no unfrozen shares."""
-        held, min_holding = self.shares - self.frozen_shares, self.stored.least_holding
+        held = self.shares - self.frozen_shares
+        min_holding = self.stored.least_holding
         counted = held - min_holding if held > min_holding else held
         return -(-self.debt_usd6 * UNIT // counted) if counted else 0
 
@@ -167,9 +168,12 @@ class ShareLoanReader:
         return await map_concurrently(lambda loan: self.position(loan, moment), loans, _PARALLEL)
 
     async def position(self, loan: LoanHistory, moment: ChainMoment) -> LoanPosition:
-        contract, platform = self.contract, self._platform
+        contract = self.contract
+        platform = self._platform
         assert contract is not None, "the loan is from its events"
-        (cluster_id, _), wallet, at = loan.id, loan.wallet, moment.at
+        cluster_id, _ = loan.id
+        wallet = loan.wallet
+        at = moment.at
         cluster = await platform.registry.cluster(cluster_id, block=at)
         assert cluster.share is not None, "the cluster was Live"
         share = ClusterShare(platform.client, cluster.share)

@@ -93,7 +93,9 @@ def _user(blocks: list[Fields], place: str, is_new: bool) -> Iterator[Fields]:
 
 
 def _assistant(blocks: list[Fields], place: str) -> Fields:
-    calls, thoughts, others = [], [], []
+    calls = []
+    thoughts = []
+    others = []
     for block in blocks:
         if block.get("type") == "tool_use":
             arguments = to_json(_object(block, "input")).decode()
@@ -129,7 +131,8 @@ def _tool_choice(
     if not choice:
         return {}
     fields: Fields = {"parallel_tool_calls": not choice.get("disable_parallel_tool_use")}
-    kind, name = str(choice.get("type")), choice.get("name")
+    kind = str(choice.get("type"))
+    name = choice.get("name")
     for tool in hosted:
         if (kind == "tool" and tool.get("name") == name) or (kind == "any" and not tools):
             raise Unsupported("tool_choice", tool["type"], OWN_TOOLS)

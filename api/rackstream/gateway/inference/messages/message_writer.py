@@ -44,7 +44,8 @@ class _Block:
         return {"type": "content_block_delta", "index": self.index, "delta": delta}
 
     def to_json(self) -> Fields:
-        kind, text = self.head["type"], "".join(self.pieces)
+        kind = self.head["type"]
+        text = "".join(self.pieces)
         if kind != "tool_use":
             return self.head | {kind: text}
         try:
@@ -138,7 +139,9 @@ class MessageWriter:
 
     def _call(self, index: object, call: Mapping[str, Any]) -> list[Fields]:
         function = call.get("function") or {}
-        name, call_id, arguments = function.get("name"), call.get("id"), function.get("arguments")
+        name = function.get("name")
+        call_id = call.get("id")
+        arguments = function.get("arguments")
         events: list[Fields] = []
         # Some servers send index 0 for all calls, others a new id with each piece of a call.
         if index not in self._calls or (name and call_id and call_id != self._calls[index][0]):

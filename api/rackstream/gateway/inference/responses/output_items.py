@@ -34,27 +34,44 @@ class Form:
 _MESSAGE: Final = {"type": "message", "role": "assistant"}
 
 TEXT: Final = Form(
-    "msg",
-    _MESSAGE,
-    {"type": "output_text", "annotations": []},
-    "response.output_text",
-    "text",
-    {"logprobs": []},
+    prefix="msg",
+    item=_MESSAGE,
+    part={"type": "output_text", "annotations": []},
+    events="response.output_text",
+    text="text",
+    details={"logprobs": []},
 )
-REFUSAL: Final = Form("msg", _MESSAGE, {"type": "refusal"}, "response.refusal", "refusal", {})
+REFUSAL: Final = Form(
+    prefix="msg",
+    item=_MESSAGE,
+    part={"type": "refusal"},
+    events="response.refusal",
+    text="refusal",
+    details={},
+)
 REASONING: Final = Form(
-    "rs",
-    {"type": "reasoning", "summary": []},
-    {"type": "reasoning_text"},
-    "response.reasoning_text",
-    "text",
-    {},
+    prefix="rs",
+    item={"type": "reasoning", "summary": []},
+    part={"type": "reasoning_text"},
+    events="response.reasoning_text",
+    text="text",
+    details={},
 )
 FUNCTION_CALL: Final = Form(
-    "fc", {"type": "function_call"}, None, "response.function_call_arguments", "arguments", {}
+    prefix="fc",
+    item={"type": "function_call"},
+    part=None,
+    events="response.function_call_arguments",
+    text="arguments",
+    details={},
 )
 CUSTOM_CALL: Final = Form(
-    "ctc", {"type": "custom_tool_call"}, None, "response.custom_tool_call_input", "input", {}
+    prefix="ctc",
+    item={"type": "custom_tool_call"},
+    part=None,
+    events="response.custom_tool_call_input",
+    text="input",
+    details={},
 )
 
 

@@ -113,7 +113,8 @@ def _object(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 
 def _given_tools(fields: Mapping[str, Any]) -> list[object]:
     """Collect the tools in the request's `tools` field, and any that its `input` items add."""
-    tools, given = parse_list(fields.get("tools") or [], "tools").copy(), fields.get("input")
+    tools = parse_list(fields.get("tools") or [], "tools").copy()
+    given = fields.get("input")
     for item in given if isinstance(given, list) else ():
         if isinstance(item, dict) and item.get("type") in _ADDING_TOOLS:
             tools += parse_list(item.get("tools"), "input.tools")

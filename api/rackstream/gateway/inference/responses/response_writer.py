@@ -109,7 +109,8 @@ class ResponseWriter:
 
     def _call(self, index: object, call: Mapping[str, Any]) -> list[Fields]:
         function = call.get("function") or {}
-        name, call_id = function.get("name"), call.get("id")
+        name = function.get("name")
+        call_id = call.get("id")
         events: list[Fields] = []
         item = self._calls.get(index)
         # Some servers send index 0 for all calls, others a new id with each piece of a call.
@@ -134,7 +135,8 @@ class ResponseWriter:
         return item
 
     def _end_text(self) -> list[Fields]:
-        item, self._text = self._text, None
+        item = self._text
+        self._text = None
         return [] if item is None else item.end("completed")
 
     def _end(self, usage: Usage) -> list[Fields]:

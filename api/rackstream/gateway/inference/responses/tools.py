@@ -46,7 +46,8 @@ class Tools:
             tool = dict(parse_object(entry, "tools"))
             kind = string_of(tool, "type", "tools")
             if kind == "namespace":
-                namespace, about = string_of(tool, "name", "tools"), tool.get("description")
+                namespace = string_of(tool, "name", "tools")
+                about = tool.get("description")
                 for number, member in enumerate(parse_list(tool.get("tools"), "tools.tools")):
                     # The namespace is described once, since the customer pays for each token.
                     self._add(parse_object(member, "tools"), namespace, None if number else about)
@@ -82,7 +83,8 @@ class Tools:
 
     def for_chat(self, given: object) -> Fields:
         """Convert the tools and the given `tool_choice` to the fields of a chat completion."""
-        choice, names = given, list(self._functions)
+        choice = given
+        names = list(self._functions)
         kind = given.get("type") if isinstance(given, dict) else None
         if isinstance(given, dict) and kind in _CALLABLE:
             name = function_name(given, "tool_choice")
@@ -93,7 +95,8 @@ class Tools:
             raise Unsupported("tool_choice", kind, OWN_TOOLS)
         else:
             if isinstance(given, dict) and kind:
-                choice, names = given.get("mode"), self._allowed(given.get("tools"))
+                choice = given.get("mode")
+                names = self._allowed(given.get("tools"))
             if choice not in (None, "auto", "none", "required"):
                 raise Malformed("tool_choice", given, "auto, none, required, or an object")
         if choice == "required" and not names:
@@ -112,7 +115,8 @@ class Tools:
 
 def function_name(call: Mapping[str, Any], place: str) -> str:
     """Return the function name for a tool: `namespace__name`, or `name` without a namespace."""
-    name, namespace = string_of(call, "name", place), call.get("namespace")
+    name = string_of(call, "name", place)
+    namespace = call.get("namespace")
     return f"{str(namespace).removesuffix('__')}__{name}" if namespace else name
 
 
