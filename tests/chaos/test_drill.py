@@ -329,7 +329,10 @@ class Drill:
         assert collections.count(0) <= 1, "collections were sent twice"
         assert not self.customer.statuses[402], "the customer was blamed"
         sources = f"--reporter {machine.url('reporter')} --gateway {machine.url('gateway')}"
-        self.say(machine.run(f"rackstream audit {sources}").splitlines()[-1])
+        findings = json.loads(machine.run(f"rackstream audit {sources} --json"))["findings"]
+        agreeing = str([each["subject"] for each in findings if each["outcome"] == "agrees"])
+        assert "signatures and root" in agreeing, "no report was recomputed"
+        assert re.search(r"root of [\d,]+ receipts", agreeing), "no receipt was checked"
         logs = [machine.printed(), *(log.read_text() for log in machine.root.glob("*/var/logs/*"))]
         assert not [log for log in logs if ACCESS_KEY in log or "loop crashed" in log]
 

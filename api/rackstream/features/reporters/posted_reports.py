@@ -44,9 +44,11 @@ async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, 
     raise NotFound(f"no report {to_hex(root)} was posted", value=to_hex(root))
 
 
-def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | None:
+def decode_call(transaction: Mapping[str, Any], root: Digest, oracle: Address) -> PostedCall | None:
     """Decode a transaction's `postReport` arguments. Return None unless the transaction itself
     calls `postReport` with `root`. For example, a call through another contract gives None."""
+    if str(transaction["to"]).lower() != oracle.lower():
+        return None
     calldata = bytes.fromhex(str(transaction["input"]).removeprefix("0x"))
     arguments = contract_abi("MetricsOracle").functions["postReport"].decode_arguments(calldata)
     if not arguments or arguments[0][3] != root:

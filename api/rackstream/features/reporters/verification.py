@@ -205,7 +205,7 @@ async def _check_signers(
 ) -> list[Check]:
     """Check that registered reporters signed the report. Skipped if it was posted through another
     contract, because the signatures are then not in the transaction's own arguments."""
-    call = posted_reports.decode_call(transaction, root)
+    call = posted_reports.decode_call(transaction, root, platform.oracle.address)
     if call is None:
         return []
     signers = await posted_reports.signers(platform, call)

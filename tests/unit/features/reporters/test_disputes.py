@@ -38,10 +38,13 @@ def test_root_of__several_posted__the_one_that_brought_the_figures(court):
     for subject in (first, second):
         root = root_of(court, subject)
         transaction = court.clerk.read(partial(posted_reports.posting_transaction, root=root))
-        call = posted_reports.decode_call(transaction, root)
+        oracle = court.system.oracle.address
+        forwarded = {**transaction, "to": court.system.disputes.address}
+        assert posted_reports.decode_call(forwarded, root, oracle) is None
+        call = posted_reports.decode_call(transaction, root, oracle)
         assert call is not None
         assert call.header.epoch == subject.epoch
-        assert posted_reports.decode_call(transaction, type(root)(bytes(32))) is None
+        assert posted_reports.decode_call(transaction, type(root)(bytes(32)), oracle) is None
         assert court.clerk.read(partial(posted_reports.signers, call=call)) == [
             str(key_of(str(account.address)).address) for account in court.operators.accounts
         ]

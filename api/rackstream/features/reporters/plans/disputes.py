@@ -212,7 +212,7 @@ async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: 
     """
     root = (await _require_dispute(platform, cluster_id, epoch)).root
     call = posted_reports.decode_call(
-        await posted_reports.posting_transaction(platform, root), root
+        await posted_reports.posting_transaction(platform, root), root, platform.oracle.address
     )
     if call is None:
         raise NotFound(
