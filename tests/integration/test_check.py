@@ -495,7 +495,9 @@ async def test_main__nothing_wrong__says_so_and_ends_with_0(world, deployment, t
         run, world.reporters[0], RACKSTREAM_ORACLE_DEPLOYMENTS_DIR=str(tmp_path)
     )
     assert (status, said.splitlines()[-1]) == (0, "no problems found")
-    assert all(line[0] in "✓–" for line in said.splitlines()[:-1])
+    # Two peers are not running, so their rules are unknown.
+    assert said.splitlines()[-2] == "2 not checked: see ? above"
+    assert all(line.startswith(("✓", "–", "? rules")) for line in said.splitlines()[:-2])
 
 
 @pytest.mark.parametrize(
