@@ -85,6 +85,10 @@ test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, 
 test-all: $(READY) ## Run the quick and the slow tests
 	@$(PYTEST) $(SLOW) $(QUICK) --forge default
 
+.PHONY: coverage
+coverage: $(READY) ## Show the lines of Python that no unit test runs, also in out/coverage (ARGS= chooses other tests)
+	@$(PYTEST) $(EVERYWHERE) $(or $(ARGS),tests/unit --ignore tests/unit/contracts) --cov --cov-report term --cov-report html
+
 .PHONY: check
 check: $(READY) ## Formatters, linters, types, slither, architecture rules
 	@$(BIN)/ruff format --check .

@@ -81,7 +81,7 @@ def measured(url, work, *arguments):
     )
 
 
-def test_backtest(tmp_path):
+def test_backtest__month_of_a_thousand_gpus__is_measured(tmp_path):
     backfill(tmp_path, month())
     pool = ProcessPoolExecutor(1, get_context("spawn"), max_tasks_per_child=1)
     with prometheus(tmp_path) as url, pool:

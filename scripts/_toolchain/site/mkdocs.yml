@@ -20,6 +20,7 @@ plugins:
           paths: [../../../api]
           options:
             docstring_options: {warnings: false}
+            docstring_section_style: list
             filters: ["!^_"]
             inherited_members: true
             separate_signature: true

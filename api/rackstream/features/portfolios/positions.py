@@ -142,7 +142,10 @@ def total_of(positions: Sequence[Position]) -> Position:
         for name in (*names, "transferred_usd6", "waiting_usd6")
     }
     is_known = all(position.is_cost_known for position in positions)
-    return Position(PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, **sums)
+    has_default = any(position.is_in_default for position in positions)
+    return Position(
+        PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, is_in_default=has_default, **sums
+    )
 
 
 def held_units(account: AccountReading) -> Counter[ClusterId]:
