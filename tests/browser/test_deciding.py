@@ -116,6 +116,8 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
 
     coin, pay = life.system.stablecoin, page.locator(".notice .button")
     before, label = coin.balanceOf(holder), await pay.inner_text()
+    wallet.bundler = relayer.address
+    wallet.requests.clear()
     await pay.click()
     await expect(risks).to_contain_text("You do not get the")
     await page.get_by_label("I accept").check()
@@ -123,4 +125,5 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await expect(page.locator("#remedy .note")).to_contain_text("Nothing is sold.")
     await expect(page.locator(".notice.alert")).to_have_count(0)
     assert label == f"Pay ${(before - coin.balanceOf(holder)) / USD:,.2f}"
+    assert not wallet.sent(), "one batch pays the arrears and ends the auction"
     assert not offered.facility.isInDefault()

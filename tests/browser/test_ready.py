@@ -137,8 +137,58 @@ async def test_buy__batch_fails__gives_the_contracts_reason(
     assert place.coin.allowance(place.ben, place.market) == 0
 
 
-async def test_buy__upgrade_declined__offers_single_steps(open_page, wallet, relayer):
-    wallet.bundler, wallet.errors = relayer.address, {"wallet_sendCalls": 5750}
+async def test_buy__wallet_reports_a_failure_but_pays__is_not_paid_twice(
+    open_page, place, wallet, relayer
+):
+    wallet.bundler = relayer.address
+    wallet.loses_batches = True
+    page = await order(open_page)
+    await expect(page.locator(NOTE)).to_contain_text("not known yet whether you paid")
+    await page.press("#buy-amount", "Enter")
+    await expect(page.locator(NOTE)).to_contain_text("you could pay twice")
+
+    wallet.send_batch(*dict(wallet.requests)["wallet_sendCalls"])
+    await page.get_by_role("button", name="Send this one too").click()
+
+    await expect(page.locator(NOTE)).to_contain_text("Your earlier order went through")
+    assert [method for method, _ in wallet.requests].count("wallet_sendCalls") == 1
+    assert place.share.balanceOf(place.ben) == 100 * SHARE
+
+
+async def test_ready__no_coins__goes_on_if_the_wallet_pays_another_way(
+    open_page, place, wallet, relayer
+):
+    wallet.bundler = relayer.address
+    networks.active_provider.make_request("anvil_setBalance", [place.ben.address, "0x0"])
+    page = await order(open_page)
+    await follow(page.locator("#buy").get_by_role("link", name="Get ready"))
+    await expect(page.get_by_text("where to get them")).to_be_visible()
+    await check_looks(page, "ready-no-coins")
+
+    await page.get_by_role("button", name="My wallet pays it another way").click()
+    await follow(page.get_by_role("link", name="Review my order"))
+
+    await expect(page.locator(NOTE)).to_contain_text("bought 100")
+
+
+async def test_ready__account_switched__shows_the_new_one(open_page, place, wallet):
+    page = await open_page("/ready")
+    await page.get_by_role("button", name="Connect my wallet").click()
+    await expect(page.locator("#admission")).to_have_class("done")
+
+    wallet.accounts = [place.mira.address]
+    await page.reload()
+    await expect(page.locator("#dollars code")).to_have_text(place.mira.address)
+    await expect(page.locator("#admission")).not_to_have_class("done")
+
+    switch = "detail => dispatchEvent(new CustomEvent('wallet:accountsChanged', { detail }))"
+    await page.evaluate(switch, [place.cy.address])
+    await expect(page.locator("#dollars code")).to_have_text(place.cy.address)
+
+
+@pytest.mark.parametrize("code", [5750, -32603])
+async def test_buy__batch_refused__offers_single_steps(open_page, wallet, relayer, code):
+    wallet.bundler, wallet.errors = relayer.address, {"wallet_sendCalls": code}
     page = await order(open_page)
     await page.get_by_role("button", name="Sign them one by one").click()
 

@@ -116,11 +116,8 @@ async def test_claim__wallet_on_another_network__can_switch(open_page, holder, w
     await expect(page.locator(NOTE)).to_contain_text("Your wallet is on another network")
     await keep_picture(page, "other-network-light")
 
-    await page.click("text=Switch to the local chain")
-    await expect(page.locator(NOTE)).to_contain_text("does not know the local chain yet")
     assert not wallet.sent()
 
-    await page.click("text=Add the local chain")
     await page.click("text=Switch to the local chain")
     await expect(page.locator(NOTE)).to_contain_text("2 clusters paid")
     (added,) = dict(wallet.requests)["wallet_addEthereumChain"]

@@ -1,7 +1,7 @@
 /* A wallet in the page, as EIP-1193 and EIP-6963 describe it. The test answers its requests: `answerWallet`. */
 (() => {
   const provider = Object.freeze({
-    on() {},
+    on(name, listener) { addEventListener(`wallet:${name}`, ({ detail }) => listener(detail)); },
     removeListener() {},
     async request({ method, params }) {
       const { result, error, isSilent } = await window.answerWallet(method, params ?? []);

@@ -28,7 +28,7 @@ class Visit:
         self.page, self.port, self.web, self.signer = page, port, web, None
 
     def answer(self, _, method, parameters):
-        if method == "eth_requestAccounts":
+        if method in ("eth_requestAccounts", "eth_accounts"):
             return {"result": [self.signer]}
         return {"result": rpc(self.port, method, *parameters)}
 

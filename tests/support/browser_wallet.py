@@ -41,6 +41,8 @@ class BrowserWallet:
     """How often its node still reports the block before the newest."""
     bundler: str | None = None
     """With this account, it has EIP-5792. The bundler sends and pays each batch."""
+    loses_batches: bool = False
+    """It holds each batch back, and reports a failure without a receipt."""
 
     def answer(self, method: str, parameters: Any) -> dict[str, Any]:
         """The result or error of a request, for `tests/browser/wallet.js`."""
@@ -55,15 +57,12 @@ class BrowserWallet:
 
     def _result(self, method: str, parameters: Any) -> Any:
         match method:
-            case "eth_requestAccounts":
+            case "eth_requestAccounts" | "eth_accounts":
                 return [account.lower() for account in self.accounts]
             case "eth_chainId":
                 return hex(self.chain_id)
-            case "wallet_switchEthereumChain":
+            case "wallet_switchEthereumChain" | "wallet_addEthereumChain":
                 self.chain_id = int(parameters[0]["chainId"], 16)
-                return None
-            case "wallet_addEthereumChain":
-                self.errors.pop("wallet_switchEthereumChain", None)
                 return None
             case "eth_sendTransaction" if self.relay is not None:
                 return self.relay(parameters[0])
@@ -72,8 +71,12 @@ class BrowserWallet:
                 return hex(int(networks.active_provider.make_request(method, []), 16) - 1)
             case "wallet_getCapabilities":
                 return {hex(self.chain_id): {"atomic": {"status": "supported"}}}
+            case "wallet_sendCalls" if self.loses_batches:
+                return {"id": "0x01"}
+            case "wallet_getCallsStatus" if self.loses_batches:
+                return {"status": 500}
             case "wallet_sendCalls":
-                return {"id": self._send_batch(parameters[0])}
+                return {"id": self.send_batch(parameters[0])}
             case "wallet_getCallsStatus":
                 receipt = self._result("eth_getTransactionReceipt", parameters)
                 status = 100 if receipt is None else 200 if receipt["status"] == "0x1" else 500
@@ -88,7 +91,7 @@ class BrowserWallet:
             case _:
                 return networks.active_provider.make_request(method, parameters)
 
-    def _send_batch(self, batch: dict[str, Any]) -> str:
+    def send_batch(self, batch: dict[str, Any]) -> str:
         if self.before_sending is not None:
             self.before_sending()
         data = "".join(

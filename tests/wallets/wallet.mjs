@@ -1,40 +1,19 @@
 /* A smart wallet with all that it needs: EntryPoint 0.8, the bundler Alto and an ERC-7677 paymaster.
 
    Usage: node wallet.mjs NODE_URL WALLET_PORT BUNDLER_PORT PAYMASTER_PORT
-   The wallet is a new key whose account delegates by EIP-7702. It answers a POST of { method, params }. */
+   The wallet is a new key whose account delegates by EIP-7702. */
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { paymaster } from '@pimlico/mock-paymaster';
 import * as viem from 'viem';
 import * as erc4337 from 'viem/account-abstraction';
-import { generatePrivateKey, privateKeyToAccount } from 'viem/accounts';
-import { baseSepolia as chain } from 'viem/chains';
+import { HOST, chainId, create, node, nodeUrl, owner, richKey, serve } from './common.mjs';
 
-const [nodeUrl, walletPort, bundlerPort, paymasterPort] = process.argv.slice(2);
-const HOST = '127.0.0.1', bundlerUrl = `http://${HOST}:${bundlerPort}`, chainId = viem.toHex(chain.id);
-const FACTORY = '0x4e59b44847b379578588920cA78FbF26c0B4956C';
+const [bundlerPort, paymasterPort] = process.argv.slice(4);
+const bundlerUrl = `http://${HOST}:${bundlerPort}`;
 /** Gives the EntryPoint its canonical address, which account and paymaster have built in. */
 const CANONICAL_SALT = '0x0a59dbff790c23c976a548690c27297883cc66b4c67024f9117b0238995e35e9';
 const RETURNS_MAX_UINT = '0x5f195f5260205ff3';
-
-const node = viem.createTestClient({ chain, mode: 'anvil', transport: viem.http(nodeUrl), pollingInterval: 100 })
-  .extend(viem.publicActions).extend(viem.walletActions);
-
-async function richKey() {
-  const key = generatePrivateKey();
-  await node.setBalance({ address: privateKeyToAccount(key).address, value: 10n ** 21n });
-  return key;
-}
-
-async function create(name, salt) {
-  const { bytecode } = JSON.parse(readFileSync(`node_modules/@account-abstraction/contracts/artifacts/${name}.json`));
-  const hash = await node.sendTransaction({ account: privateKeyToAccount(await richKey()), to: FACTORY, data: salt + bytecode.slice(2) });
-  await node.waitForTransactionReceipt({ hash });
-  return viem.getCreate2Address({ from: FACTORY, salt, bytecode });
-}
 
 async function startBundler(entryPoint) {
   const options = {
@@ -56,15 +35,12 @@ await node.setCode({ address: erc4337.entryPoint06Address, bytecode: RETURNS_MAX
 await node.setCode({ address: erc4337.entryPoint07Address, bytecode: RETURNS_MAX_UINT });
 await paymaster({ anvilRpc: nodeUrl, altoRpc: bundlerUrl, host: HOST, port: Number(paymasterPort) }).start();
 
-const owner = privateKeyToAccount(generatePrivateKey());
 const account = await erc4337.toSimple7702SmartAccount({ client: node, owner, implementation: await create('Simple7702Account', viem.zeroHash) });
 // This paymaster does not know the factory "0x7702".
 account.getFactoryArgs = async () => ({});
 const bundler = erc4337.createBundlerClient({ account, client: node, transport: viem.http(bundlerUrl, { timeout: 60_000 }) });
 
-const METHODS = {
-  eth_requestAccounts: () => [owner.address],
-  personal_sign: (raw) => owner.signMessage({ message: { raw } }),
+serve({
   wallet_getCapabilities: () => ({ [chainId]: { atomic: { status: 'supported' }, paymasterService: { supported: true } } }),
 
   async wallet_sendCalls({ calls, capabilities: { paymasterService } }) {
@@ -83,13 +59,4 @@ const METHODS = {
     const mined = await bundler.request({ method: 'eth_getUserOperationReceipt', params: [id] });
     return mined ? { id, chainId, status: mined.success ? 200 : 500, receipts: [mined.receipt] } : { id, chainId, status: 100 };
   },
-};
-
-createServer(async (request, response) => {
-  try {
-    const { method, params } = await json(request);
-    response.end(JSON.stringify({ result: await (METHODS[method]?.(...params) ?? node.request({ method, params })) }));
-  } catch (error) {
-    response.end(JSON.stringify({ error: { code: -32603, message: error.details ?? error.message } }));
-  }
-}).listen(Number(walletPort), HOST);
+});

@@ -17,7 +17,7 @@ from rackstream.admissions.decisions import Approval
 from rackstream.admissions.service import Admissions
 from rackstream.admissions.sign_in import Wish
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import BadApiKey, InvalidInput, NotStarted, Overloaded
+from rackstream.errors import BadApiKey, InvalidInput, NotFound, NotStarted, Overloaded
 from rackstream.features.shares.contract import InvestorClass
 from rackstream.schemas import Account, BigInteger, Model
 from rackstream.service.metrics import CONTENT_TYPE
@@ -70,10 +70,12 @@ class ApplicationModel(Model):
     reason: str | None = Field(description="Why it failed.")
     investor_id: str | None = Field(description="As approved; before that, the wallet's investor.")
     expires_at: int | None
+    is_revoked: bool = Field(description="While pending: whether an approval needs `reinstate`.")
 
 
 class OwnApplication(Model):
     code: str
+    wallet: Account
     state: State
     reason: str | None
     check_url: str | None
@@ -82,6 +84,7 @@ class OwnApplication(Model):
 class Terms(Model):
     admit_all: bool
     faucet_usd6: BigInteger
+    gives_gas: bool
 
 
 def _service(request: Request) -> Admissions:
@@ -140,6 +143,18 @@ def _own(service: Admissions, application: Application) -> OwnApplication:
     return OwnApplication.from_record(application, check_url=url)
 
 
+async def _for_provider(service: Admissions, application: Application) -> ApplicationModel:
+    known = None
+    if application.investor_id is None:
+        known = await service.platform.identity.attestation_of(application.wallet)
+    return ApplicationModel.from_record(
+        application,
+        investor_id=application.investor_id or (known and known.investor_id),
+        # A revocation sets `expires_at` to 0.
+        is_revoked=known is not None and not known.expires_at,
+    )
+
+
 @public.post("/terms")
 async def post_terms(request: Request) -> Terms:
     return Terms.from_record(_service(request))
@@ -172,16 +187,19 @@ async def get_applications(
     request: Request, state: State | None = None, since: Annotated[int, Field(ge=0, le=2**40)] = 0
 ) -> list[ApplicationModel]:
     """Lists the applications made since the Unix time `since`. A pending application with an
-    `investorId` is a renewal."""
-    service, models = _service(request), []
-    for found in await service.store.find(kind="admission", since=since, state=state):
-        known = (
-            None
-            if found.investor_id
-            else await service.platform.identity.attestation_of(found.wallet)
-        )
-        models.append(ApplicationModel.from_record(found, investor_id=(known or found).investor_id))
-    return models
+    `investorId` is a renewal, unless it `isRevoked`."""
+    service = _service(request)
+    found = await service.store.find(kind="admission", since=since, state=state)
+    return [await _for_provider(service, application) for application in found]
+
+
+@provider.get("/{code}", summary="Get an application for admission")
+async def get_application(request: Request, code: _Code) -> ApplicationModel:
+    """Gives an identity check the wallet that the applicant must confirm."""
+    service = _service(request)
+    for application in await service.store.find(code=code, kind="admission"):
+        return await _for_provider(service, application)
+    raise NotFound("there is no application with this code", value=code)
 
 
 @provider.post("/{code}/approval", summary="Approve an application")
@@ -192,12 +210,14 @@ async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> Ap
     approval = Approval(
         investor_id, body.country, group, body.days, body.add_wallet, body.reinstate
     )
-    return ApplicationModel.from_record(await _service(request).decisions.approve(code, approval))
+    service = _service(request)
+    return await _for_provider(service, await service.decisions.approve(code, approval))
 
 
 @provider.post("/{code}/rejection", summary="Reject an application")
 async def post_rejection(request: Request, code: _Code) -> ApplicationModel:
-    return ApplicationModel.from_record(await _service(request).decisions.reject(code))
+    rejected = await _service(request).decisions.reject(code)
+    return ApplicationModel.from_record(rejected, is_revoked=False)
 
 
 operations.get("/livez", summary="Whether the process lives")(get_livez)

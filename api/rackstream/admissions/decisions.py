@@ -9,9 +9,11 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections import Counter
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
+from rackstream.admissions.gas_faucet import GasFaucet
 from rackstream.admissions.sign_in import Wish
 from rackstream.chain.platform import Platform
 from rackstream.clock import Clock
@@ -62,15 +64,18 @@ class Decisions:
         clock: Clock,
         limits: Limits,
         *,
+        gas_faucet: GasFaucet,
         admits_all: bool,
     ) -> None:
         self._platform = platform
         self._store = store
         self._clock = clock
         self._limits = limits
+        self._gas_faucet = gas_faucet
         self._admits_all = admits_all
         self._turn = asyncio.Lock()
-        self._day, self._by_ip = 0, Counter[str]()
+        self._day = 0
+        self._by_ip = Counter[str]()
 
     async def get(self, code: str) -> Application:
         for application in await self._store.find(code=code):
@@ -90,7 +95,12 @@ class Decisions:
                     return earlier
             await self._check_limits(new, ip)
             if wish.kind == "dollars":
+                await self._add_gas(new)
                 new = replace(new, state="approved")
+            elif wish.kind == "gas":
+                new = await self._gas_faucet.approved(new)
+            elif wish.kind == "sign-in":
+                new = replace(new, state="done")
             elif wish.kind == "admission" and self._admits_all:
                 new = await self._for_test(new)
             await self._store.save(new)
@@ -111,6 +121,12 @@ class Decisions:
             await self._store.save(rejected)
             return rejected
 
+    async def _add_gas(self, dollars: Application) -> None:
+        """Add coins for gas to test dollars, if the wallet needs some and the faucet has some."""
+        gift = replace(dollars, code=secrets.token_hex(10), kind="gas")
+        with suppress(Conflict):
+            await self._store.save(await self._gas_faucet.approved(gift))
+
     async def _pending(self, code: str) -> Application:
         application = await self.get(code)
         if application.state != "pending":
@@ -119,7 +135,8 @@ class Decisions:
 
     async def _check_limits(self, new: Application, ip: str) -> None:
         if self._day != (today := new.created_at // SECONDS_A_DAY):
-            self._day, self._by_ip = today, Counter()
+            self._day = today
+            self._by_ip.clear()
         recent = await self._store.find(kind=new.kind, since=new.created_at - SECONDS_A_DAY)
         if new.kind == "dollars":
             if not self._limits.for_dollars:
@@ -132,7 +149,8 @@ class Decisions:
             raise Conflict("there were too many applications today: try again tomorrow")
 
     async def _approved(self, application: Application, approval: Approval) -> Application:
-        identity, block = self._platform.identity, await self._platform.client.block()
+        identity = self._platform.identity
+        block = await self._platform.client.block()
         known = await identity.attestation_of(application.wallet, block=block.number)
         investor_id = approval.investor_id or (known.investor_id if known else None)
         if investor_id is None:
@@ -183,7 +201,8 @@ class Decisions:
         because only the ShareLoans contract controls the loan wallet."""
         context = await ShareLoanContext.open(self._platform, new.wallet)
         loan = await context.loan_id(cluster_id)
-        identity, block = self._platform.identity, await self._platform.client.block()
+        identity = self._platform.identity
+        block = await self._platform.client.block()
         wallet = await context.contract.wallet_of(loan)
         holder = await context.contract.holder_of(loan, block=block.number)
         own = await identity.attestation_of(new.wallet, block=block.number)

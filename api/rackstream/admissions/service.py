@@ -14,6 +14,7 @@ import structlog
 from eth_account.messages import encode_typed_data
 
 from rackstream.admissions.decisions import Decisions, Limits
+from rackstream.admissions.gas_faucet import GasFaucet, day_budget_wei
 from rackstream.admissions.sign_in import SignIn
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.deployments import Deployment
@@ -62,7 +63,7 @@ async def _planned_day() -> PlannedDay:
 
 
 class Admissions:
-    """Admits approved investors on chain, and gives out test dollars.
+    """Admits approved investors on chain, and gives out test dollars and coins for gas.
 
     Raises ConfigurationError if `admit_all` or the faucet is enabled with a real stablecoin.
     """
@@ -80,9 +81,13 @@ class Admissions:
                 f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD need test money,"
                 f" and chain {deployment.chain_id} has a real stablecoin"
             )
-        self._settings, self._signer = settings, signer
+        day_wei = day_budget_wei(settings, deployment.chain_id)
+        self.gives_gas = day_wei > 0
+        self._settings = settings
+        self._signer = signer
         self.address = signer.address
-        self.check_url, self.admit_all = settings.check_url, settings.admit_all
+        self.check_url = settings.check_url
+        self.admit_all = settings.admit_all
         self.metrics = Metrics()
         self._client = client = ChainClient(
             *settings.rpc_urls, chain_id=deployment.chain_id, origin=deployment.origin
@@ -95,8 +100,16 @@ class Admissions:
         self.faucet_usd6 = min(TEST_DOLLARS_USD6, day_usd6)
         gifts = day_usd6 and day_usd6 // self.faucet_usd6
         limits = Limits(settings.day_applications, settings.ip_applications, gifts)
+        self._gas_faucet = GasFaucet(
+            client=client, store=self.store, account=self.address, day_wei=day_wei
+        )
         self.decisions = Decisions(
-            self.platform, self.store, clock, limits, admits_all=settings.admit_all
+            self.platform,
+            self.store,
+            clock,
+            limits,
+            gas_faucet=self._gas_faucet,
+            admits_all=settings.admit_all,
         )
         self._runtime = Runtime(
             settings, LocalSigner(signer), client, database, clock, self.metrics, plan=_planned_day
@@ -152,20 +165,25 @@ class Admissions:
     async def send_approved(self) -> None:
         """Send approved applications on chain, oldest first. Stop at the first unmined one."""
         await self._sender.record_outcomes()
-        for application in await self.store.find(state="approved"):
+        approved = await self.store.find(state="approved")
+        # Gas goes before its test dollars, so that the wallet can spend them when they arrive.
+        for application in sorted(approved, key=lambda item: (item.created_at, item.kind != "gas")):
             if await self._advance(application):
                 return
 
     async def _advance(self, application: Application) -> bool:
         """Send an application's transaction, or record its result. Returns True while the
         transaction waits to be mined."""
-        purpose, refusal = f"{application.kind}/{application.code}", None
+        purpose = f"{application.kind}/{application.code}"
+        refusal = None
         step = await self._step(application)
         is_loan_wallet = application.kind == "loan-wallet"
         try:
             # The contract does not know that a loan wallet depends on its owner's wallet.
             if is_loan_wallet and not await self.platform.identity.can_receive(application.wallet):
                 refusal = "The owner of this loan wallet is no longer admitted."
+            elif application.kind == "gas":
+                refusal = await self._gas_faucet.refusal(application)
             else:
                 await simulate(self.platform, [step], self.address)
         except ContractReverted as revert:
@@ -181,16 +199,24 @@ class Admissions:
                 if tx.block_number + depth <= (await self._client.block()).number:
                     await self.store.save(replace(application, state="done"))
                 return False
+        if step.wei and any(tx.state is TransactionState.REVERTED for tx in sent):
+            # Otherwise a wallet that passes only the estimate could burn the service's coins.
+            refusal = "This wallet has refused the coins."
         if refusal is None or any(tx.state is TransactionState.PENDING for tx in sent):
             assert step.to is not None
-            await self._sender.advance(Call(purpose, step.to, step.data, is_once=True))
+            await self._sender.advance(
+                Call(purpose, step.to, step.data, is_once=True, wei=step.wei)
+            )
             return refusal is None
         await self.store.save(replace(application, state="failed", reason=refusal))
         _log.warning("approval failed", wallet=application.recipient, reason=refusal)
         return False
 
     async def _step(self, application: Application) -> Step:
-        wallet, identity = application.recipient, self.platform.identity
+        wallet = application.recipient
+        identity = self.platform.identity
+        if application.kind == "gas":
+            return Step(wallet, b"", "", wei=application.wei)
         if application.kind == "dollars":
             return (await mint(self.platform, self.address, wallet, self.faucet_usd6)).steps[0]
         struct = attestation_struct(record_of(Attestation, application, wallet=wallet))

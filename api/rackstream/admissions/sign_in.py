@@ -22,7 +22,8 @@ from rackstream.errors import BadSignature, ChainError, NotAuthorised
 from rackstream.store.investors.applications import Kind
 from rackstream.types import Address
 
-_VALID: Final = timedelta(minutes=15)
+_VALID: Final = timedelta(hours=24)
+"""The owners of a Safe may need a day to sign."""
 _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
 """The gas limit for untrusted wallet code: enough to deploy the wallet and check a passkey."""
@@ -34,12 +35,14 @@ _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",
     "loan-wallet": "I ask for the admission of my loan wallet for cluster {}.",
     "dollars": "I ask for test dollars.",
+    "gas": "I ask for test coins to pay network fees.",
+    "sign-in": "I ask the platform to pay my network fees.",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What an applicant asks for: admission, a loan wallet for `cluster_id`, or test dollars."""
+    """What an applicant asks for. Only a loan wallet needs `cluster_id`."""
 
     kind: Kind
     wallet: Address

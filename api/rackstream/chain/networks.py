@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.errors import ConfigurationError
 from rackstream.types import LOCAL_CHAIN_ID
@@ -34,10 +34,62 @@ MAIN_NETWORKS: Final = {
 """The names of the chains on which USDC is real money, by chain id."""
 
 
+class PublicTestNetwork(NamedTuple):
+    """A chain whose coins have no value. Anybody may use `rpc_url`."""
+
+    name: str
+    rpc_url: str
+    faucets_url: str
+
+
+_ETHEREUM_FAUCETS: Final = "https://ethereum.org/developers/docs/networks/"
+
+TEST_NETWORKS: Final = {
+    1301: PublicTestNetwork(
+        "Unichain Sepolia",
+        "https://sepolia.unichain.org",
+        "https://docs.unichain.org/docs/tools/faucets",
+    ),
+    43113: PublicTestNetwork(
+        "Avalanche Fuji",
+        "https://api.avax-test.network/ext/bc/C/rpc",
+        "https://core.app/tools/testnet-faucet",
+    ),
+    80002: PublicTestNetwork(
+        "Polygon Amoy", "https://polygon-amoy.drpc.org", "https://faucet.polygon.technology"
+    ),
+    84532: PublicTestNetwork(
+        "Base Sepolia",
+        "https://sepolia.base.org",
+        "https://docs.base.org/base-chain/tools/network-faucets",
+    ),
+    421614: PublicTestNetwork(
+        "Arbitrum Sepolia", "https://sepolia-rollup.arbitrum.io/rpc", _ETHEREUM_FAUCETS
+    ),
+    560048: PublicTestNetwork("Hoodi", "https://rpc.hoodi.ethpandaops.io", _ETHEREUM_FAUCETS),
+    11155111: PublicTestNetwork(
+        "Sepolia", "https://ethereum-sepolia-rpc.publicnode.com", _ETHEREUM_FAUCETS
+    ),
+    11155420: PublicTestNetwork(
+        "OP Sepolia", "https://sepolia.optimism.io", "https://console.optimism.io/faucet"
+    ),
+}
+
 _COINS: Final = {
-    50: "XDC", 56: "BNB", 100: "XDAI", 137: "POL", 143: "MON", 146: "S", 999: "HYPE", 1329: "SEI",
-    5000: "MNT", 42220: "CELO", 43114: "AVAX",
-}  # fmt: skip
+    50: "XDC",
+    56: "BNB",
+    100: "XDAI",
+    137: "POL",
+    143: "MON",
+    146: "S",
+    999: "HYPE",
+    1329: "SEI",
+    5000: "MNT",
+    42220: "CELO",
+    43113: "AVAX",
+    43114: "AVAX",
+    80002: "POL",
+}
 """The symbol of the coin that pays for gas, for the chains that do not use ETH."""
 
 
@@ -62,7 +114,18 @@ def network_name(chain_id: int) -> str:
     """Return a chain's name for use in a sentence, such as "your wallet is on …"."""
     if chain_id == LOCAL_CHAIN_ID:
         return "the local chain"
+    if chain_id in TEST_NETWORKS:
+        return TEST_NETWORKS[chain_id].name
     return MAIN_NETWORKS.get(chain_id, f"chain {chain_id}")
+
+
+def where_to_get_coins(chain_id: int) -> str:
+    """Return a sentence that tells a person where to get coins for gas."""
+    if chain_id in TEST_NETWORKS:
+        return f"Faucets give them for free: {TEST_NETWORKS[chain_id].faucets_url}"
+    if chain_id in MAIN_NETWORKS:
+        return f"Buy {coin_of(chain_id)} in your wallet or at an exchange."
+    return "Ask the platform where to get them."
 
 
 def require_http(url: str) -> str:

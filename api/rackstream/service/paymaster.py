@@ -43,14 +43,28 @@ _METHODS: Final = ("pm_getPaymasterStubData", "pm_getPaymasterData")
 _ENTRY_POINT_06: Final = "0x5ff137d4b0fdcd49dca30c7cf57e578a026d2789"
 
 _GAS_LIMITS: Final = (
-    "callGasLimit", "verificationGasLimit", "preVerificationGas", "paymasterVerificationGasLimit",
+    "callGasLimit",
+    "verificationGasLimit",
+    "preVerificationGas",
+    "paymasterVerificationGasLimit",
     "paymasterPostOpGasLimit",
-)  # fmt: skip
+)
 _FIELDS: Final = (
-    *_GAS_LIMITS, "maxFeePerGas", "maxPriorityFeePerGas", "sender", "nonce", "callData", "initCode",
-    "factory", "factoryData", "eip7702Auth", "paymaster", "paymasterData", "paymasterAndData",
+    *_GAS_LIMITS,
+    "maxFeePerGas",
+    "maxPriorityFeePerGas",
+    "sender",
+    "nonce",
+    "callData",
+    "initCode",
+    "factory",
+    "factoryData",
+    "eip7702Auth",
+    "paymaster",
+    "paymasterData",
+    "paymasterAndData",
     "signature",
-)  # fmt: skip
+)
 """Only these fields are forwarded to the paymaster, because others might override a gas limit."""
 
 _CALLS: Final = "(address,uint256,bytes)[]"
@@ -74,7 +88,10 @@ class Paymaster:
         wallet_wei: int,
         day_wei: int,
     ) -> None:
-        self._platform, self._clock, self._url, self._context = platform, clock, url, context
+        self._platform = platform
+        self._clock = clock
+        self._url = url
+        self._context = context
         self._gas = SponsoredGas(database_url, wallet_wei, day_wei)
         self._http = httpx.AsyncClient(verify=tls_context(), timeout=20)
         self._allowance = Allowance(per_second=2)
@@ -83,6 +100,14 @@ class Paymaster:
         await self._http.aclose()
         await self._gas.database.close()
 
+    async def has_budget(self, wallet: Address, ip: str, fee_wei: int) -> bool:
+        """Whether today's budgets still cover this fee."""
+        try:
+            await self._gas.require_room(_ticket(wallet, ip, ()), self._clock.now(), fee_wei)
+        except (NotAuthorised, StoreUnavailable):
+            return False
+        return True
+
     async def ticket(
         self, wallet: Address, steps: Sequence[Step], ip: str, fee_wei: int
     ) -> str | None:
@@ -90,10 +115,8 @@ class Paymaster:
         wallet is not admitted or a budget is used up."""
         if not await self._platform.identity.can_receive(wallet):
             return None
-        calls = encode([_CALLS], [[(step.to, 0, step.data) for step in steps]])
-        ticket = Ticket(address_bytes(wallet), sha256(ip.encode()).digest(), calls)
         try:
-            return await self._gas.issue(ticket, self._clock.now(), fee_wei)
+            return await self._gas.issue(_ticket(wallet, ip, steps), self._clock.now(), fee_wei)
         except (NotAuthorised, StoreUnavailable) as refusal:
             _log.warning("gas is not sponsored", wallet=wallet, reason=refusal.message)
             return None
@@ -145,6 +168,11 @@ class Paymaster:
         raise UpstreamFault("the platform's paymaster has refused, or did not answer")
 
 
+def _ticket(wallet: Address, ip: str, steps: Sequence[Step]) -> Ticket:
+    calls = encode([_CALLS], [[(step.to, 0, step.data) for step in steps]])
+    return Ticket(address_bytes(wallet), sha256(ip.encode()).digest(), calls)
+
+
 def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
     """Yield these calls in the calldata format of each common smart account."""
 
@@ -156,6 +184,7 @@ def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
     yield call("executeBatch", [_CALLS], calls)
     yield call("executeBatch", ["address[]", "uint256[]", "bytes[]"], targets, values, data)
     yield call("executeBatch", ["address[]", "bytes[]"], targets, data)
+    yield call("executeBySender", [_CALLS], calls)  # Ambire
     # ERC-7579 and ERC-7821. The mode's first byte is 1 for a batch.
     yield call("execute", ["bytes32", "bytes"], b"\x01" + bytes(31), encoded_calls)
     if len(calls) == 1:

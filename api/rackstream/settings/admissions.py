@@ -40,8 +40,8 @@ class AdmissionsSettings(BookkeepingSettings):
     PUBLIC_POLL_MS = 3_000
 
     day_applications: int = Field(500, ge=1, le=100_000)
-    """Maximum number of applications within 24 hours. Applications for admission, for a loan wallet
-    and for test dollars are counted separately."""
+    """Maximum number of applications within 24 hours. Each kind, such as admission or test
+    dollars, is counted separately."""
 
     ip_applications: int = Field(20, ge=1, le=100_000)
     """Maximum number of applications from one IP address in a day."""
@@ -52,3 +52,8 @@ class AdmissionsSettings(BookkeepingSettings):
     faucet_day_usd: int = Field(0, ge=0, le=10**9)
     """Maximum test dollars that the faucet gives to all wallets in 24 hours; 0 turns it off. One
     wallet gets at most $10,000. Requires test money and `rackstream dev minter`."""
+
+    faucet_day_gwei: int | None = Field(None, ge=0, le=10**15)
+    """Maximum coins for gas that the faucet gives to all wallets in 24 hours, in gwei (1,000,000
+    gwei = 0.001 ether). Allowed only on a test network. Default: none, but on the local chain test
+    dollars come with coins."""

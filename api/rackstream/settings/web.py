@@ -91,9 +91,9 @@ class WebSettings(DirectorySettings, FinalitySettings):
     """The maximum total of the fees paid for all wallets within 24 hours, in gwei."""
 
     wallet_rpc_url: _PublicUrl | None = None
-    """URL of a public RPC node, which visitors' wallets get when they add the chain. Default: none.
-    On the local chain, the default is the first RPC_URL, provided that it points to this
-    machine."""
+    """URL of a public RPC node, which visitors' wallets get when they add the chain. Default: a
+    known test network's public node. On the local chain, the default is the first RPC_URL, provided
+    that it points to this machine."""
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
     """The log level: `debug`, `info`, `warning` or `error`."""

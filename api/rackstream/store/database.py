@@ -54,7 +54,7 @@ from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
-HEAD: Final = "0024"
+HEAD: Final = "0025"
 """The revision number of the newest migration."""
 
 POOL_SIZE: Final = 8

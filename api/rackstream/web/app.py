@@ -22,7 +22,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.networks import network_name, wallet_parameters
+from rackstream.chain.networks import TEST_NETWORKS, network_name, wallet_parameters
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import ClusterStatus
@@ -57,6 +57,7 @@ from rackstream.features.shares.routes import routes as shares_routes
 from rackstream.features.trades.routes import routes as trades_routes
 from rackstream.features.votes.routes import routes as votes_routes
 from rackstream.index.chain_index import ChainIndex
+from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.kit.web.event_streams import EventStreams
 from rackstream.kit.web.site import Site
 from rackstream.service.paymaster import Paymaster
@@ -172,7 +173,7 @@ def create_app(
         platform, chain=reader, shared=notices, directory=directory, cache_seconds=cache_seconds
     )
     admissions_url = settings.admissions_url
-    admissions = None if admissions_url is None else ready.AdmissionsClient(admissions_url)
+    admissions = None if admissions_url is None else AdmissionsClient(admissions_url)
     site = Site(
         platform,
         clock,
@@ -239,6 +240,8 @@ def create_app(
 def _wallet_rpc_url(settings: WebSettings) -> str | None:
     """Return the chain node's URL for browser wallets, or None. A configured URL is preferred. The
     server's own URL can contain secrets, so it is used only for a local chain on this machine."""
+    if settings.chain_id in TEST_NETWORKS:
+        return settings.wallet_rpc_url or TEST_NETWORKS[settings.chain_id].rpc_url
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     is_shown = is_local and settings.chain_id == LOCAL_CHAIN_ID

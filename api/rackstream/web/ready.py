@@ -14,10 +14,12 @@ import segno
 from fastapi import APIRouter, Request, Response
 from fastapi.responses import HTMLResponse, JSONResponse
 
+from rackstream.chain.networks import TEST_NETWORKS, where_to_get_coins
 from rackstream.domain.signing.codec import parse_address, parse_json, parse_object
 from rackstream.errors import NotFound, RackstreamError, Unavailable
 from rackstream.features.offerings.terms import describe_class
 from rackstream.formatting import dollars, utc
+from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 from rackstream.kit.web.wallet import STEP_GAS, missing_fee, wallet_answer
@@ -25,7 +27,7 @@ from rackstream.service.paymaster import Paymaster
 from rackstream.service.transactions.gas_cost import gas_price
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.problems import rackstream_error
-from rackstream.tls import tls_context
+from rackstream.service.web.rate_limit import client_ip
 
 _MAX_BODY_BYTES: Final = 131_072
 _MAX_QR_CHARS: Final = 400
@@ -38,13 +40,6 @@ routes: Final = Routes(Path(__file__).parent)
 relays: Final = APIRouter(include_in_schema=False)
 
 
-class AdmissionsClient(httpx.AsyncClient):
-    """A client for the public routes of `rackstream admissions`."""
-
-    def __init__(self, url: str) -> None:
-        super().__init__(base_url=f"{url.rstrip('/')}/v1/public", verify=tls_context(), timeout=30)
-
-
 @routes.page("/ready")
 async def get_ready(request: Request) -> HTMLResponse:
     """Show a new investor's checklist, with a QR code for continuing on a phone."""
@@ -52,14 +47,22 @@ async def get_ready(request: Request) -> HTMLResponse:
     code = segno.make_qr(str(url)[:_MAX_QR_CHARS]).svg_data_uri(
         border=3, light="#fff", omitsize=True
     )
-    return site_of(request).page("ready.html", qr_code=code)
+    site = site_of(request)
+    chain_id = site.platform.chain_id
+    return site.page(
+        "ready.html",
+        qr_code=code,
+        test_network=TEST_NETWORKS.get(chain_id),
+        coin_advice=where_to_get_coins(chain_id),
+    )
 
 
 @routes.wallet("/readiness")
 async def get_readiness(request: Request, address: str) -> Response:
     """Return a wallet's admission status and dollar balance. `missingFee` is set if the wallet
     cannot pay the gas for an approval and an order."""
-    site, wallet = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    wallet = parse_address(address, "address")
     platform = site.platform
     usd6, is_admitted, known, price = await asyncio.gather(
         platform.stablecoin.balance_of(wallet),
@@ -67,13 +70,16 @@ async def get_readiness(request: Request, address: str) -> Response:
         platform.identity.attestation_of(wallet),
         gas_price(platform.client),
     )
+    fee_wei = 2 * STEP_GAS * price
+    paymaster = site.find(Paymaster)
+    ip = client_ip(request.scope)
     return wallet_answer(
         address=wallet,
         isAdmitted=is_admitted,
         admission=known and f"As {describe_class(known)}, until {utc(known.expires_at)}.",
         dollars=dollars(usd6),
-        missingFee=await missing_fee(platform, wallet, 2 * STEP_GAS * price),
-        hasPaymaster=site.find(Paymaster) is not None,
+        missingFee=await missing_fee(platform, wallet, fee_wei),
+        hasPaymaster=paymaster is not None and await paymaster.has_budget(wallet, ip, fee_wei),
     )
 
 
@@ -85,8 +91,7 @@ async def post_admission(
         if (admissions := site_of(request).find(AdmissionsClient)) is None:
             raise NotFound("this platform takes no applications here")
         body = await read_body(request, _MAX_BODY_BYTES)
-        headers = {"X-Forwarded-For": request.client.host} if request.client else {}
-        answer = await admissions.post(f"/{step}", content=body, headers=headers)
+        answer = await admissions.forward(request, step, body)
     except httpx.HTTPError:
         silent = Unavailable("the admission service does not answer: try again in a moment")
         return await rackstream_error(request, silent)

@@ -197,6 +197,7 @@ async def test_decide__without_the_token__is_refused(desk, applicant, token):
 
     assert (await desk.approve({"code": code}))["status"] == 401
     assert (await desk.http.post(f"/v1/applications/{code}/rejection")).status_code == 401
+    assert (await desk.http.get(f"/v1/applications/{code}")).status_code == 401
     assert (await desk.http.get("/v1/applications")).status_code == 401
 
 
@@ -212,6 +213,7 @@ async def test_approve__renewal__keeps_the_investor(desk, place, identity):
     application = await desk.apply(key_of(place.ada))
     (listed,) = (await desk.http.get("/v1/applications?state=pending")).json()
     assert listed["investorId"] == before.investorId.to_0x_hex()
+    assert not listed["isRevoked"]
     assert "belongs to investor" in (await desk.approve(application))["detail"]
 
     await desk.admit(key_of(place.ada), investorId=None, days=1_000)
@@ -245,6 +247,8 @@ async def test_approve__revoked__needs_the_providers_decision(
         identity.revokeWallet(applicant.address, sender=compliance)
 
     application = await desk.apply(applicant)
+    viewed = (await desk.http.get(f"/v1/applications/{application['code']}")).json()
+    assert (viewed["wallet"], viewed["isRevoked"]) == (applicant.address, True)
     assert "--reinstate" in (await desk.approve(application, investorId=None))["detail"]
     assert "only an admitted" in (await desk.apply(applicant, "loan-wallet", clusterId=1))["detail"]
     chain.mine()
@@ -333,6 +337,7 @@ async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
 
     assert "used up" in (await desk.apply(Account.create(), "dollars"))["detail"]
     assert place.coin.balanceOf(applicant.address) == 10_000 * USD
+    assert chain.get_balance(applicant.address) > 0
     assert place.coin.minterAllowance(kyc_provider) == 10**15 - 20_000 * USD
 
 
@@ -343,3 +348,44 @@ async def test_start__gifts_with_real_money__is_refused(open_desk, place, gift):
 
     with pytest.raises(ConfigurationError, match="need test money"):
         await open_desk(replace(deployment, contracts=contracts), **gift)
+
+
+async def test_gas__restarted__pays_once_and_keeps_the_budget(open_desk, applicant):
+    desk = await open_desk(faucet_day_gwei=10**9)
+    application = await desk.apply(applicant, "gas")
+    (gift,) = await desk.service.store.find(kind="gas")
+    await desk.service.send_approved()
+    await desk.service.close()
+    desk = await open_desk(faucet_day_gwei=gift.gwei * 5 // 4)
+
+    assert (await desk.settled(application))["state"] == "done"
+    assert chain.get_balance(applicant.address) == gift.wei
+    assert "has enough" in (await desk.apply(applicant, "gas"))["detail"]
+    assert "used up" in (await desk.apply(Account.create(), "gas"))["detail"]
+    desk.clock.advance_ms(DAY_MS + 1_000)
+    assert (await desk.apply(Account.create(), "gas"))["state"] == "approved"
+
+
+async def test_gas__account_is_low__is_kept_for_admissions(open_desk, applicant, kyc_provider):
+    desk = await open_desk(faucet_day_gwei=10**9)
+    application = await desk.apply(applicant, "gas")
+    (gift,) = await desk.service.store.find(kind="gas")
+    chain.set_balance(kyc_provider.address, 3 * gift.wei)
+
+    assert "no test coins to spare" in (await desk.settled(application))["reason"]
+    await desk.admit(applicant)
+
+
+@pytest.mark.parametrize("code", ["0x5f5ffd", "0xfe"], ids=["reverts", "burns all gas"])
+async def test_gas__wallet_refuses_coins__does_not_block_the_queue(open_desk, applicant, code):
+    desk = await open_desk(faucet_day_gwei=10**9)
+    application = await desk.apply(applicant, "gas")
+    networks.active_provider.make_request("anvil_setCode", [applicant.address, code])
+
+    assert "does not accept" in (await desk.settled(application))["reason"]
+
+
+@pytest.mark.parametrize("chain_id", [8453, 7_777_777])
+async def test_start__gas_that_may_be_money__is_refused(open_desk, place, chain_id):
+    with pytest.raises(ConfigurationError, match="needs a test network"):
+        await open_desk(replace(place.record.deployment, chain_id=chain_id), faucet_day_gwei=1)

@@ -59,13 +59,13 @@ def visit(place, postgres, upstream, clock):
     url, deployment = postgres.migrated_url(f"t{secrets.token_hex(6)}"), place.record.deployment
 
     @asynccontextmanager
-    async def started(day_wei=10 * BUDGET):
+    async def started(day_wei=10 * BUDGET, **settings):
         client = ChainClient(networks.active_provider.http_uri, chain_id=deployment.chain_id)
         budgets = {"database_url": url, "wallet_wei": BUDGET, "day_wei": day_wei}
         paymaster = Paymaster(
             Platform(client, deployment), clock, upstream.url, {"policy": 1}, **budgets
         )
-        app = create_app(client, deployment, clock, web_settings(), paymaster=paymaster)
+        app = create_app(client, deployment, clock, web_settings(**settings), paymaster=paymaster)
         transport = httpx.ASGITransport(app)
         async with (
             app.router.lifespan_context(app),
@@ -152,6 +152,8 @@ async def test_paymaster__wallets_budget__holds_at_once_and_after_a_restart(visi
     async with visit() as http:
         assert "this wallet's daily budget" in await ask(http, step, nonce="0x99")
         assert "paymaster" not in await plan(http, place.ben)
+        readiness = await http.get(f"/portfolio/{place.ben.address}/readiness")
+        assert not readiness.json()["hasPaymaster"]
         clock.advance_ms(86_400_000)
         assert await ask(http, await plan(http, place.ben), BUDGET) is None
 
@@ -178,3 +180,19 @@ async def test_paymaster__refuses__keeps_its_url_secret(visit, place, upstream):
     async with visit() as http:
         message = await ask(http, await plan(http, place.ben))
     assert message == "the platform's paymaster has refused, or did not answer"
+
+
+async def test_paymaster__ambire_account__is_sponsored(visit, place):
+    async with visit() as http:
+        step = await plan(http, place.ben)
+        assert await ask(http, step, callData="0xabc5345e" + batch_of(step["calls"])[10:]) is None
+
+
+async def test_paymaster__stranger__gets_no_ticket_for_another_wallet(visit, place, upstream):
+    # Here the double is the admission service, which names the wallet behind a code.
+    upstream.answer = {"wallet": place.cy.address}
+    async with visit(admissions_url=upstream.url) as http:
+        assert (await plan(http, place.cy))["needsSignIn"]
+        http.headers["X-Sign-In"] = "c0de" * 5
+        assert "paymaster" not in await plan(http, place.ben)
+        assert "paymaster" in await plan(http, place.cy)

@@ -20,9 +20,11 @@ def cure_usd6(loan: LoanReading, now: int) -> int:
     return usd6 + -usd6 % UNIT
 
 
-async def cure(platform: Platform, payer: Address, cluster_id: ClusterId, rank: int) -> Plan:
-    """Plan to pay a defaulted loan's arrears. Once they are paid, plan to end the auction. Raises
-    InsufficientFunds."""
+async def cure(
+    platform: Platform, payer: Address, cluster_id: ClusterId, rank: int, *, is_batch: bool = False
+) -> Plan:
+    """Plan to pay a defaulted loan's arrears. Once they are paid, plan to end the auction. A batch
+    does both at once. Raises InsufficientFunds."""
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     sale = await AuctionReader(platform).sale(cluster_id, block)
@@ -41,9 +43,15 @@ async def cure(platform: Platform, payer: Address, cluster_id: ClusterId, rank: 
         " default again after a day."
     )
     facts = [("It ends", "the default and the auction" if ends_auction else "this default")]
+    plan = await repay(platform, payer, cluster_id, rank, usd6)
+    if sale and ends_auction:
+        expiry = sale.auction.step("expire", text="End the auction.")
+        if is_batch:
+            plan = replace(plan, steps=[*plan.steps, expiry])
+        else:
+            plan = replace(plan, later=[expiry.text])
     return replace(
-        await repay(platform, payer, cluster_id, rank, usd6),
+        plan,
         terms=[warning],
-        later=["End the auction."] if ends_auction else (),
         summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, facts),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -18,7 +19,7 @@ from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed
+from rackstream.kit.web.wallet import is_batch, parse_clusters, simulated_step, typed
 
 routes: Final = Routes(
     Path(__file__).parent,
@@ -71,7 +72,8 @@ async def get_close(request: Request, clusters: str) -> Response:
 @routes.wallet("/cure/{rank}")
 async def get_cure(request: Request, clusters: str, rank: int) -> Response:
     """The next transaction to cure a loan's default: pay the arrears, then end the auction."""
-    return await simulated_step(request, cure, parse_clusters(clusters)[0], rank)
+    planner = partial(cure, is_batch=is_batch(request))
+    return await simulated_step(request, planner, parse_clusters(clusters)[0], rank)
 
 
 @routes.wallet("/withdraw-bid")

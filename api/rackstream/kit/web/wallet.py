@@ -36,6 +36,7 @@ from rackstream.errors import (
 )
 from rackstream.formatting import coins
 from rackstream.kit.review import Review
+from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.kit.web.site import site_of
 from rackstream.service.paymaster import Paymaster
 from rackstream.service.transactions.gas_cost import gas_price
@@ -109,8 +110,12 @@ def is_batch(request: Request) -> bool:
     return bool(request.query_params.get("batch"))
 
 
-async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]:
-    """Return the answer's fee field: `paymaster` if gas is sponsored, otherwise `missingFee`."""
+async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, object]:
+    """Return the answer's fee field: `paymaster` if gas is sponsored, otherwise `missingFee`.
+
+    It is `needsSignIn` if the visitor must first prove that the wallet is theirs. Otherwise a
+    stranger could use up the wallet's budget.
+    """
     site, query = site_of(request), request.query_params
     if "signer" not in query:
         return {}
@@ -123,9 +128,15 @@ async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]
     fee_wei = gas * await gas_price(client)
     is_own = signer.lower() == request.path_params["address"].lower()
     if query.get("batch") == "sponsored" and is_own and (paymaster := site.find(Paymaster)):
-        ticket = await paymaster.ticket(signer, steps, client_ip(request.scope), fee_wei)
-        if ticket is not None:
-            return {"paymaster": f"/paymaster/{ticket}"}
+        ip = client_ip(request.scope)
+        admissions = site.find(AdmissionsClient)
+        if admissions is None or await admissions.is_signed_in(request, signer):
+            if ticket := await paymaster.ticket(signer, steps, ip, fee_wei):
+                return {"paymaster": f"/paymaster/{ticket}"}
+        elif await paymaster.has_budget(signer, ip, fee_wei):
+            is_admitted = await site.platform.identity.can_receive(signer)
+            if is_admitted:
+                return {"needsSignIn": True}
     return {"missingFee": await missing_fee(site.platform, signer, fee_wei)}
 
 

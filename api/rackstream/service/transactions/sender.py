@@ -67,6 +67,7 @@ class Call:
     is_once: bool = False
     """Set for calls that are not idempotent. Such a call is signed again only after it has
     failed."""
+    wei: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,9 +245,17 @@ class Sender:
             self.metrics.transaction("replaced")
         await self._sign_and_send(call, waiting.nonce, fees)
 
+    async def _estimate(self, call: Call) -> int:
+        sender = self.account.address
+        if not call.wei:
+            return await self.client.estimate_gas(call.to, call.data, sender=sender)
+        return await self.client.estimate(
+            {"from": sender, "to": call.to, "data": to_hex(call.data), "value": hex(call.wei)}
+        )
+
     async def _sign_and_send(self, call: Call, nonce: int, fees: Fees) -> None:
         try:
-            gas = await self.client.estimate_gas(call.to, call.data, sender=self.account.address)
+            gas = await self._estimate(call)
         except ContractReverted as reverted:
             # The cause may be another sender's transaction, a node without the latest time, or a
             # change of reporters. The caller reads the state again and decides whether to continue.
@@ -261,6 +270,7 @@ class Sender:
                 data=call.data,
                 gas_limit=with_margin(gas),
                 fees=fees,
+                value=call.wei,
             ),
         )
         stored = StoredTransaction(

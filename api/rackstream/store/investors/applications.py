@@ -14,7 +14,7 @@ from rackstream.store.records import record_of, row_of
 from rackstream.store.tables.admissions import applications
 from rackstream.types import Address
 
-Kind = Literal["admission", "loan-wallet", "dollars"]
+Kind = Literal["admission", "loan-wallet", "dollars", "gas", "sign-in"]
 
 State = Literal["pending", "approved", "done", "rejected", "failed"]
 """An application's state. `approved` becomes `done` when the application's transaction is final, or
@@ -38,6 +38,12 @@ class Application:
     investor_class: int | None = None
     issued_at: int | None = None
     expires_at: int | None = None
+    gwei: int | None = None
+
+    @property
+    def wei(self) -> int:
+        """The coins that the recipient gets for gas."""
+        return (self.gwei or 0) * 10**9
 
 
 class ApplicationStore:

@@ -19,8 +19,8 @@ from rackstream.store.tables.admissions import gas_charges, gas_tickets
 _TICKET_SECONDS: Final = 1_800
 
 _WALLETS_A_VISITOR: Final = 3
-"""The daily budget of one IP address, as a multiple of a wallet's. Requests are unsigned, so a
-visitor can name any wallet. Without this limit, one visitor could use up all wallets' budgets."""
+"""The daily budget of one IP address, as a multiple of a wallet's. Without an admission
+service, a visitor can name any wallet, and could otherwise use up all wallets' budgets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +54,11 @@ class SponsoredGas:
                 insert(gas_tickets), row_of(ticket, id=ticket_id, created_at=now)
             )
         return ticket_id
+
+    async def require_room(self, ticket: Ticket, now: int, needed_wei: int) -> None:
+        """Raise NotAuthorised if `needed_wei` exceeds a budget."""
+        async with self.database.writing() as connection:
+            await self._require_room(connection, ticket, now, needed_wei)
 
     async def ticket(self, ticket_id: str, now: int) -> Ticket:
         """Look up a ticket. Raises NotAuthorised if it is unknown or has expired."""

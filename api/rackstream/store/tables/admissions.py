@@ -24,6 +24,7 @@ applications: Final = Table(
     Column("investor_class", Integer),
     Column("issued_at", BigInteger),
     Column("expires_at", BigInteger),
+    Column("gwei", BigInteger),
 )
 
 # The calls that a page has planned for a wallet, which the paymaster may pay for.

@@ -10,12 +10,20 @@ const batches = (() => {
   /** A wallet's answer to a question that needs no confirmation; {} if it gives none. */
   const query = async (provider, method, params) => await Promise.race([provider?.request({ method, params }), wallet.pause(ANSWER_MS)]).catch(() => null) ?? {};
 
-  /** 'atomic' if the wallet can send batches, 'sponsored' if it can also use a paymaster; else ''. */
-  const mode = async (provider, account) => {
+  const capabilitiesOf = async (provider, account) => {
     const byChain = await query(provider, 'wallet_getCapabilities', [account, [wallet.chain]]);
     const of = (id) => Object.entries(byChain).find(([key]) => Number(key) === id)?.[1];
     // Chain 0 stands for all chains.
-    const { atomic, paymasterService } = { ...of(0), ...of(Number(wallet.chain)) };
+    return { ...of(0), ...of(Number(wallet.chain)) };
+  };
+
+  /** Whether the visitor or the wallet says that it can pay fees without coins. MetaMask can take them from tokens. */
+  const paysElsewhere = async (provider, account) => Boolean(wallet.stored(`pays-elsewhere:${account.toLowerCase()}`)
+    ?? (await capabilitiesOf(provider, account)).alternateGasFees?.supported);
+
+  /** 'atomic' if the wallet can send batches, 'sponsored' if it can also use a paymaster; else ''. */
+  const mode = async (provider, account) => {
+    const { atomic, paymasterService } = await capabilitiesOf(provider, account);
     if (!['supported', 'ready'].includes(atomic?.status)) return '';
     return paymasterService?.supported ? 'sponsored' : 'atomic';
   };
@@ -24,31 +32,34 @@ const batches = (() => {
   const obstacleOf = ({ owner }, { calls }) => wallet.ask(`/portfolio/${owner}/obstacle?calls=${calls.map(({ to, data }) => `${to}:${data}`)}`)
     .then(() => null, (error) => (error.problem === 'transaction-refused' ? error.message : null));
 
-  const failureOf = async (job, step, otherwise) => {
-    const obstacle = await obstacleOf(job, step);
-    if (obstacle) return new wallet.Halt(`It failed, and nothing was paid. ${obstacle}`);
-    return new wallet.Halt(otherwise, ...step.paymaster ? [['Pay the network fee myself', job.again({ batch: 'atomic' })]] : []);
-  };
+  /** The choices after a wallet has reported a failure. Each first checks that the batch was not mined after all. */
+  const otherWays = (job, step) => [
+    ...step.paymaster ? [['Pay the network fee myself', job.again({ batch: 'atomic', isRepeatAccepted: true })]] : [],
+    ['Sign them one by one', job.again({ batch: '', isRepeatAccepted: true })],
+  ];
 
   /** Sends the batch and returns its id. */
   const send = async (job, step, from) => {
     const calls = step.calls.map(({ to, data }) => ({ to, data, value: '0x0' }));
-    const capabilities = step.paymaster ? { paymasterService: { url: location.origin + step.paymaster } } : {};
+    const capabilities = step.paymaster ? { paymasterService: { url: location.origin + step.paymaster, context: {}, optional: true } } : {};
     try {
       return (await job.request('wallet_sendCalls', [{ version: '2.0.0', from, chainId: wallet.chain, atomicRequired: true, calls, capabilities }])).id;
     } catch (error) {
       const code = wallet.codeOf(error);
-      if (NO_BATCH.includes(code)) throw new wallet.Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', job.again({ batch: '' })]);
-      throw code in wallet.REASONS ? error : await failureOf(job, step, wallet.wordsOf(error));
+      if (code in wallet.REASONS && !NO_BATCH.includes(code)) throw error;
+      if (NO_BATCH.includes(code)) {
+        const halt = new wallet.Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', job.again({ batch: '' })]);
+        throw Object.assign(halt, { isUnsent: true });
+      }
+      throw new wallet.Halt(`${wallet.wordsOf(error)}\nCheck in your wallet that nothing is pending before you try again.`, ...otherWays(job, step));
     }
   };
 
-  /** The batch's transaction hash; undefined while it is pending or unknown. The server then searches the blocks. */
-  const hashOf = async (job, step, id) => {
+  /** What the wallet says of a batch. A failure without a hash proves nothing: MetaMask also reports one after "Speed up". */
+  const statusOf = async (job, id) => {
     const { status, receipts } = await query(job.provider, 'wallet_getCallsStatus', [id]);
     const hash = receipts?.at(-1)?.transactionHash;
-    if (status >= 400 && !hash) throw await failureOf(job, step, 'Your wallet could not send it. Nothing was paid.');
-    return hash;
+    return { hash, isDoubtful: status >= 400 && !hash };
   };
 
   /** The outcome of the batch's `last` call, with the results of the others, or with the reason of its failure. */
@@ -59,5 +70,5 @@ const batches = (() => {
     return { ...last, text: [...new Set([...others, last].filter((one) => one.hasSucceeded).map(({ text }) => text))].join('\n') };
   };
 
-  return { hashOf, mode, outcomeOf, send };
+  return { mode, otherWays, outcomeOf, paysElsewhere, send, statusOf };
 })();

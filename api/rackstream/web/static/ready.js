@@ -17,11 +17,14 @@
   const { page, kind, clusters, ...fields } = Object.fromEntries(new URLSearchParams(location.search));
   if (/^\/\w/.test(page ?? '')) stored('order', { page, kind, clusters, fields });
 
-  let terms = { admitAll: isLocal, faucetUsd6: '0' }, newest = 0;
+  let terms = { admitAll: isLocal, faucetUsd6: '0', givesGas: isLocal }, newest = 0;
 
-  const feeText = (own, isSponsored) => (isSponsored
-    ? 'The platform pays it, up to a daily limit.'
-    : own.missingFee ?? 'Your wallet has enough coins for it.');
+  const feeText = (own, isSponsored, paysElsewhere) => {
+    if (!own) return 'Each transaction costs a small fee.';
+    if (isSponsored) return 'The platform pays it, up to a daily limit.';
+    if (!own.missingFee || wallet.isTestAccount()) return 'Your wallet has enough coins for it.';
+    return paysElsewhere ? 'You have too few coins. Your wallet may offer another way to pay.' : own.missingFee;
+  };
 
   const refusalText = ({ state, reason }) => ({
     rejected: 'The provider has rejected your application. Ask it for the reason.',
@@ -30,22 +33,25 @@
 
   const refresh = async () => {
     const account = address(), turn = newest += 1, code = stored(`application:${account}`);
-    const [own, application, batch] = !account ? [] : await Promise.all([
+    const [own, application, batch, paysElsewhere] = !account ? [] : await Promise.all([
       ask(`/portfolio/${account}/readiness`),
       code && ask('/admission/status', { code }).catch((error) => {
         if (error.problem === 'not-found') stored(`application:${account}`, null);
       }),
       batches.mode(wallet.connectedProvider(), account),
+      batches.paysElsewhere(wallet.connectedProvider(), account),
     ]);
     if (turn !== newest) return;
     const order = stored('order'), state = application?.state, refusal = refusalText(application ?? {});
     const isSponsored = own?.hasPaymaster && batch === 'sponsored';
     const isOpen = state === 'pending' || (state === 'approved' && !own.isAdmitted);
+    const lacksCoins = own?.missingFee && !isSponsored && !wallet.isTestAccount();
+    const hasFaucet = terms.faucetUsd6 !== '0' || isLocal;
     const done = {
       wallet: own,
       admission: own?.isAdmitted,
       dollars: own && own.dollars !== '$0.00',
-      fee: own && (isSponsored || !own.missingFee || wallet.isTestAccount()),
+      fee: own && (!lacksCoins || paysElsewhere),
     };
     const when = {
       order,
@@ -61,11 +67,16 @@
       refused: refusal,
       'can-apply': own && !done.admission && !isOpen,
       'can-renew': done.admission && !isOpen && !wallet.isTestAccount(),
-      faucet: own && (terms.faucetUsd6 !== '0' || isLocal),
+      faucet: own && hasFaucet,
+      'no-faucet': own && !hasFaucet && !done.dollars,
+      'no-coins': lacksCoins,
+      'gas-faucet': lacksCoins && terms.givesGas,
+      'needs-coins': lacksCoins && !terms.givesGas,
+      'no-fee': own && !done.fee,
       ready: Object.values(done).every(Boolean),
     };
     const texts = { ...own, code, refusal, wallet: `Connected: ${wallet.short(own?.address ?? '')}` };
-    texts.fee = own ? feeText(own, isSponsored) : 'Each transaction costs a small fee.';
+    texts.fee = feeText(own, isSponsored, paysElsewhere);
 
     for (const part of document.querySelectorAll('[data-when]')) part.hidden = !when[part.dataset.when];
     for (const part of document.querySelectorAll('[data-text]')) {
@@ -88,11 +99,16 @@
 
   document.addEventListener('click', ({ target }) => {
     if (target.matches('[data-continue]') && stored('order')) stored('order', { ...stored('order'), isDue: true });
+    if (target.matches('[data-pays-elsewhere]')) {
+      stored(`pays-elsewhere:${address().toLowerCase()}`, true);
+      poll();
+    }
     const { wish } = target.dataset;
     if (wish) begin(target, { kind: 'apply', wish: { kind: wish }, onDone: poll });
   });
   for (const event of ['account', 'renewed']) document.addEventListener(event, poll);
   setInterval(() => { if (!document.hidden) poll(); }, POLL_MS);
   poll();
-  if (wallet.hasAdmissions) ask('/admission/terms', {}).then((answer) => { terms = answer; poll(); }, () => {});
+  const askTerms = () => ask('/admission/terms', {}).then((answer) => { terms = answer; poll(); }, () => setTimeout(askTerms, POLL_MS));
+  if (wallet.hasAdmissions) askTerms();
 }

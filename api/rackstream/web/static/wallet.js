@@ -22,10 +22,13 @@ const wallet = (() => {
     4001: 'You declined in your wallet. Nothing was sent.',
     4100: 'Your wallet does not let this page use your account. Allow it there, then try again.',
     4200: 'Your wallet cannot do this.',
-    4900: 'Your wallet has no connection. Nothing was sent.',
-    4901: `Your wallet has no connection to ${network}. Nothing was sent.`,
+    4900: 'Your wallet has no connection.',
+    4901: `Your wallet has no connection to ${network}.`,
     [-32002]: 'Your wallet already shows a request. Answer that one first.',
   };
+
+  /** The error codes after which a wallet has certainly sent nothing. */
+  const UNSENT = [4001, 4100, 4200, -32002];
 
   /** Ends an attempt with a sentence, and with what the visitor can do: [label, function or address of a page]. */
   class Halt extends Error {
@@ -62,10 +65,10 @@ const wallet = (() => {
   };
 
   /** Fetches the server's answer, by POST if there is a body. Its refusals are sentences for the visitor. */
-  const ask = async (path, body) => {
+  const ask = async (path, body, headers = {}) => {
     let answer, content;
     try {
-      answer = await fetch(path, body && {
+      answer = await fetch(path, !body ? { headers } : {
         method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' }, referrerPolicy: 'same-origin',
       });
       content = await answer.json();
@@ -226,16 +229,30 @@ const wallet = (() => {
     renewFigures();
   };
 
-  const connect = ({ id, provider }, account) => {
-    stored('account', { wallet: id, address: account });
-    if (!followed.has(provider)) {
-      followed.add(provider);
-      provider.on?.('accountsChanged', ([first]) => {
-        if (stored('account')?.wallet !== id) return;
-        stored('account', first ? { wallet: id, address: first } : null);
-        showAccount();
-      });
-    }
+  /** Keeps the page on the account that is selected in the connected wallet. */
+  const followAccount = ({ id, provider }) => {
+    if (followed.has(provider)) return;
+    followed.add(provider);
+    const select = ([first]) => {
+      if (stored('account')?.wallet !== id) return;
+      if (!first || !isSame(first, address())) stored('account', first ? { wallet: id, address: first } : null);
+      showAccount();
+    };
+    provider.on?.('accountsChanged', select);
+    // The account may have changed while no page was open. A locked wallet names none.
+    provider.request({ method: 'eth_accounts' }).then((accounts) => {
+      if (accounts.length && !isSame(accounts[0], address())) select(accounts);
+    }).catch(() => {});
+  };
+
+  const followConnected = (wallets) => {
+    const connected = wallets.find(({ id }) => id === stored('account')?.wallet);
+    if (connected) followAccount(connected);
+  };
+
+  const connect = (found, account) => {
+    stored('account', { wallet: found.id, address: account });
+    followAccount(found);
     showAccount();
   };
 
@@ -307,6 +324,8 @@ const wallet = (() => {
     attempts.set(place, attempt);
     const isShown = () => attempts.get(place) === attempt;
     const again = (changes) => () => start(place, { ...job, ...changes });
+    const order = () => ({ owner, kind: job.kind, clusters: job.clusters });
+    const forget = () => { if (isShown()) unconfirmed.forget(order()); };
     // Keep the results of earlier steps in view, especially if a later one fails.
     const say = (state, text, more = []) => {
       if (isShown()) show(place, state, [earlier, text].filter(Boolean).join('\n'), [...more, ...(job.links ?? []).map(buttonOf)]);
@@ -331,7 +350,7 @@ const wallet = (() => {
         await again()();
       } catch (error) {
         if (codeOf(error) !== UNKNOWN_CHAIN) end(error);
-        else if (chainParameters && verb !== 'adds') end(new Halt(`Your wallet does not know ${network} yet.`, [`Add ${network}`, changeNetwork('adds', 'wallet_addEthereumChain', JSON.parse(chainParameters))]));
+        else if (chainParameters && verb !== 'adds') await changeNetwork('adds', 'wallet_addEthereumChain', JSON.parse(chainParameters))();
         else end(new Halt(`Your wallet does not know ${network} yet. Add it in the wallet’s settings, with chain id ${Number(chain)}, then try again.`));
       }
     };
@@ -379,16 +398,18 @@ const wallet = (() => {
 
     const forBatch = () => ({ owner, provider: provider ?? connectedProvider(), request, again });
 
-    /** Signs in (ERC-4361) and asks the admission service for `job.wish`. It waits for all that needs no provider. */
-    const apply = async (from) => {
-      const { kind } = job.wish;
-      if (isTestAccount || !hasAdmissions) return useFaucet(place, kind);
-      const { nonce, message } = await ask('/admission/challenge', { ...job.wish, wallet: from, origin: location.origin });
+    /** Signs in (ERC-4361) and asks the admission service for `wish`. It waits for all that needs no provider. */
+    const apply = async (from, wish) => {
+      const { kind } = wish;
+      if (isTestAccount || !hasAdmissions) return useFaucet(place, kind === 'gas' ? 'dollars' : kind);
+      const { nonce, message } = await ask('/admission/challenge', { ...wish, wallet: from, origin: location.origin });
       say('signing', 'Sign in with your wallet. It costs nothing.');
       const bytes = Array.from(new TextEncoder().encode(message), (byte) => byte.toString(16).padStart(2, '0'));
       const signature = await request('personal_sign', [`0x${bytes.join('')}`, from]);
       let { code, state, reason } = await ask('/admission/application', { nonce, signature });
-      if (kind === 'admission') stored(`application:${address()}`, code);
+      stored(`sign-in:${from.toLowerCase()}`, code);
+      if (kind === 'sign-in') return say('asking', 'One moment.');
+      if (kind === 'admission') stored(`application:${from}`, code);
       while (kind !== 'admission' && state === 'approved' && isShown()) {
         say('sent', 'It is on its way to the network.');
         await pause(2 * POLL_MS);
@@ -401,23 +422,53 @@ const wallet = (() => {
 
     /** Polls a step's outcome. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
     const follow = async (step, hash, { since, sender, nonce, batchId }) => {
-      const sentAt = performance.now(), { to, data } = step.calls?.at(-1) ?? step;
+      const sentAt = performance.now();
+      let isDoubtShown = false;
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
-        if (batchId) hash = await batches.hashOf(forBatch(), step, batchId) ?? NO_HASH;
-        const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`).catch(() => ({}));
+        const status = batchId ? await batches.statusOf(forBatch(), batchId) : { hash };
+        hash = status.hash ?? NO_HASH;
+        const outcome = await unconfirmed.lookUp(owner, { step, hash, watch: { since, sender, nonce } }).catch(() => ({}));
+        if (outcome.block && !step.isApproval) forget();
         if (outcome.isCancelled) throw new Halt('You cancelled it in your wallet. Only the network fee was paid.');
         if (outcome.block) return batchId ? batches.outcomeOf(forBatch(), step, outcome) : outcome;
         since = outcome.since ?? since;
+        if (status.isDoubtful && !isDoubtShown) {
+          isDoubtShown = true;
+          const ways = job.resumed ? [] : batches.otherWays(forBatch(), step).map(buttonOf);
+          say('slow', 'It is not known yet whether you paid. Your wallet reports a failure, but also does so after “Speed up”. This page keeps watching. Try again only if your wallet shows nothing pending.', ways);
+        }
         if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && (batchId || hash !== NO_HASH)) {
           say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', [...named(hash), dismissal('Stop watching')]);
         }
         await pause(wait);
       }
-      throw new Halt(attempt.isDismissed && hash === NO_HASH && !batchId ? 'Then nothing was sent.' : 'The network has not confirmed it. Look in your wallet before you send it again: it can still happen.');
+      if (attempt.isDismissed && hash === NO_HASH && !batchId) {
+        forget();
+        throw new Halt('Then nothing was sent.');
+      }
+      throw new Halt('The network has not confirmed it. Look in your wallet before you send it again: it can still happen.');
+    };
+
+    /** Asks the server for the next step. The platform pays fees only for a wallet that has signed in. */
+    const nextStep = async (from, query) => {
+      const plan = () => ask(`/portfolio/${owner}/${job.kind}?${query}`, null, { 'X-Sign-In': stored(`sign-in:${from.toLowerCase()}`) ?? '' })
+        .catch(async (error) => { throw await withRemedy(place, owner, error, job, again()); });
+      const unsponsored = (text) => new Halt(text, ['Pay the network fee myself', again({ batch: 'atomic' })]);
+      let step = await plan();
+      if (step.needsSignIn) {
+        await apply(from, { kind: 'sign-in' }).catch((error) => { throw unsponsored(wordsOf(error)); });
+        step = await plan();
+      }
+      if (step.needsSignIn) throw unsponsored('The platform cannot pay the network fee now.');
+      return step;
     };
 
     /** Signs step after step; returns the last one's outcome. */
     const signSteps = async (from) => {
+      // A second claim or refund does no harm.
+      const isGuarded = !isTestAccount && !FOR_OTHERS[job.kind];
+      const guard = () => isGuarded && unconfirmed.check(order(), again, job.isRepeatAccepted);
+      await guard();
       const query = new URLSearchParams({ clusters: job.clusters ?? '', ...job.fields, ...await job.prepare?.(owner) });
       const seen = new Set();
       if (!isTestAccount) {
@@ -425,26 +476,35 @@ const wallet = (() => {
         query.set('batch', job.batch ?? await batches.mode(provider, from));
       }
       for (let last = null, outcome = { block: 0 }; ;) {
-        const step = await ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
-          throw await withRemedy(place, owner, error, job, again());
-        });
+        const step = await nextStep(from, query);
         // A wallet that answers an earlier attempt late must not get a second transaction.
         if (!isShown()) return null;
         if (step.data === last?.data && step.to === last.to && !step.isApproval) throw new Halt('The server does not see your last transaction yet. Try again in a moment.');
-        if (step.missingFee && !job.paysElsewhere) {
+        if (step.missingFee && !job.paysElsewhere && !await batches.paysElsewhere(provider, from)) {
           throw new Halt(step.missingFee, ['Get ready', checklistOf(job)], ['My wallet pays it another way', again({ paysElsewhere: true })]);
         }
         // The first review covers the later steps, unless they bring a new warning.
         if ((!last && !job.earlier) || !step.risks.every((risk) => seen.has(risk))) await review(step);
         for (const risk of step.risks) seen.add(risk);
         const newest = await ask(`/portfolio/${from}/newest-block`);
+        // The earlier order may have been mined during the review or the approval.
+        await guard();
         say('signing', isTestAccount ? 'Signing.' : `${step.action}\n${step.paymaster ? 'The platform pays the network fee. ' : ''}Check this in your wallet and sign. Nothing is sent before you do.`);
         const isBatch = step.paymaster || step.calls.length > 1;
-        const watch = { since: Math.max(newest.block, outcome.block), sender: isBatch ? '' : from, nonce: newest.nonce };
-        const remember = (hash) => underWay({ step, hash, watch, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
+        const watch = { since: Math.max(newest.block, outcome.block), sender: step.paymaster ? '' : from, nonce: newest.nonce };
+        const remember = (hash) => {
+          underWay({ ...order(), step, hash, watch, earlier, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
+          if (isGuarded && !step.isApproval) unconfirmed.note(order(), { step, hash, watch });
+        };
+        const refused = (error) => {
+          // After an accepted repeat, the note also stands for the earlier order.
+          const isUnsent = error?.isUnsent || UNSENT.includes(codeOf(error));
+          if (isUnsent && !job.isRepeatAccepted) unconfirmed.forget(order());
+          throw error;
+        };
         remember(NO_HASH);
-        if (isBatch) watch.batchId = await batches.send(forBatch(), step, from);
-        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
+        if (isBatch) watch.batchId = await batches.send(forBatch(), step, from).catch(refused);
+        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]).catch(refused);
         remember(hash);
         attempts.set(place, attempt);
         job.onSent?.();
@@ -509,7 +569,7 @@ const wallet = (() => {
       const from = signerAmong(accounts);
       await checkNetwork();
       if (job.kind === 'apply') {
-        await apply(from);
+        await apply(from, job.wish);
         await job.onDone();
         return;
       }
@@ -570,8 +630,11 @@ const wallet = (() => {
     if (!resumed?.watch || Date.now() - resumed.at > GIVE_UP_MS) return;
     const part = resumed.path === location.pathname && document.getElementById(resumed.anchor);
     const place = part && (part.matches('.claim') ? part : part.querySelector(`.claim:has([data-sign="${resumed.kind}"])`));
-    start(place || strip, { kind: resumed.kind, earlier: resumed.earlier, resumed });
+    start(place || strip, { kind: resumed.kind, clusters: resumed.clusters, earlier: resumed.earlier, resumed });
   });
+  // A wallet can announce itself after the page has loaded.
+  addEventListener('eip6963:announceProvider', () => followConnected([...announced.values()]));
+  followConnected(browserWallets());
   showAccount();
 
   return {

@@ -42,8 +42,16 @@ _service_options = option_group(
 @click.option("--all", "is_all", is_flag=True, help="Also list decided applications.")
 @_service_options
 def list_applications(is_all: bool, **options: Any) -> None:
-    """List the pending applications, oldest first. Those that show an investor id are renewals."""
+    """List the pending applications, oldest first: new wallets, renewals and revoked wallets."""
     _ask("GET", "" if is_all else "?state=pending", None, **options)
+
+
+@application.command()
+@click.argument("code")
+@_service_options
+def view(code: str, **options: Any) -> None:
+    """Show an application, with the wallet that the applicant must confirm."""
+    _ask("GET", f"/{_checked(code)}", None, **options)
 
 
 @application.command()
@@ -79,6 +87,14 @@ def _checked(code: str) -> str:
     return code.lower()
 
 
+def _remark(item: dict[str, Any]) -> str:
+    if item["state"] != "pending":
+        return item["reason"] or ""
+    if item.get("isRevoked"):
+        return "REVOKED: an approval needs --reinstate"
+    return "renewal" if item["investorId"] else ""
+
+
 def _ask(
     method: str, path: str, body: object, service: str, token_file: Path, is_json: bool
 ) -> None:
@@ -96,7 +112,7 @@ def _ask(
         raise click.ClickException(str(content.get("detail", answer.status_code)))
     lines = [
         f"{item['code']}  {utc(item['createdAt'])}  {item['wallet']}  {item['state']:8}"
-        f"  {item['investorId'] or 'new wallet'}  {item['reason'] or ''}".rstrip()
+        f"  {item['investorId'] or 'new wallet'}  {_remark(item)}".rstrip()
         for item in (content if isinstance(content, list) else [content])
     ]
     click.echo(json.dumps(content, indent=2) if is_json else "\n".join(lines) or "No applications.")

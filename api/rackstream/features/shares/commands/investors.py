@@ -69,6 +69,7 @@ def given_investor_id(
 @click.option("--test-dollars", is_flag=True, help="Also ask the platform's faucet for dollars.")
 async def apply(run: Run, test_dollars: bool) -> None:
     """Apply for admission as an investor. You only sign a message, which costs nothing."""
+    from rackstream.chain.networks import where_to_get_coins
     from rackstream.features.shares import applying
 
     if (page := run.connection.apply_url) is None:
@@ -91,6 +92,8 @@ async def apply(run: Run, test_dollars: bool) -> None:
     if test_dollars:
         is_done = (await applying.apply(page, run.signer, "dollars")).get("state") == "done"
         run.say("You got test dollars." if is_done else "Your test dollars are on their way.")
+        if is_done and not await run.platform.client.balance_of(run.address):
+            run.warn(f"You have no coins for gas. {where_to_get_coins(run.platform.chain_id)}")
 
 
 @investor.sends("admit", signer="a KYC provider")

@@ -1,0 +1,18 @@
+"""Stores the amount of a gift of coins for gas."""
+
+from __future__ import annotations
+
+import sqlalchemy as sa
+from alembic import op
+
+revision = "0025"
+down_revision = "0024"
+
+
+def upgrade() -> None:
+    op.add_column("applications", sa.Column("gwei", sa.BigInteger))
+
+
+def downgrade() -> None:
+    op.execute("delete from applications where kind in ('gas', 'sign-in')")
+    op.drop_column("applications", "gwei")
