@@ -36,7 +36,18 @@ def market(life, offered, record):
 
 
 async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
-    open_page, server, offered, life, terminal, admin, oracle_admin, keeper, issuer, holder, relayer
+    open_page,
+    server,
+    offered,
+    life,
+    terminal,
+    admin,
+    oracle_admin,
+    keeper,
+    issuer,
+    holder,
+    relayer,
+    wallet,
 ):
     page = await open_page("/cluster/1/offering", reviews=True)
     risks, portfolio = page.locator(".review .accept"), f"/portfolio/{holder.address}"
