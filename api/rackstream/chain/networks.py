@@ -125,7 +125,7 @@ def where_to_get_coins(chain_id: int) -> str:
         return f"Faucets give them for free: {TEST_NETWORKS[chain_id].faucets_url}"
     if chain_id in MAIN_NETWORKS:
         return f"Buy {coin_of(chain_id)} in your wallet or at an exchange."
-    return "Ask the platform where to get them."
+    return "Ask the platform’s operator for coins."
 
 
 def require_http(url: str) -> str:

@@ -33,9 +33,9 @@ const batches = (() => {
     .then(() => null, (error) => (error.problem === 'transaction-refused' ? error.message : null));
 
   /** The choices after a wallet has reported a failure. Each first checks that the batch was not mined after all. */
-  const otherWays = (job, step) => [
-    ...step.paymaster ? [['Pay the network fee myself', job.again({ batch: 'atomic', isRepeatAccepted: true })]] : [],
-    ['Sign them one by one', job.again({ batch: '', isRepeatAccepted: true })],
+  const otherWays = (job, step, isRepeatAccepted = false) => [
+    ...step.paymaster ? [['Pay the network fee myself', job.again({ batch: 'atomic', isRepeatAccepted })]] : [],
+    ['Sign them one by one', job.again({ batch: '', isRepeatAccepted })],
   ];
 
   /** Sends the batch and returns its id. */
@@ -51,7 +51,7 @@ const batches = (() => {
         const halt = new wallet.Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', job.again({ batch: '' })]);
         throw Object.assign(halt, { isUnsent: true });
       }
-      throw new wallet.Halt(`${wallet.wordsOf(error)}\nCheck in your wallet that nothing is pending before you try again.`, ...otherWays(job, step));
+      throw new wallet.Halt(`${wallet.wordsOf(error)}\nCheck in your wallet that nothing is pending before you try again.`, ...otherWays(job, step, true));
     }
   };
 
