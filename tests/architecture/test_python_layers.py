@@ -346,7 +346,8 @@ def test_numbers__where_money_and_figures_are_made__are_never_floats():
 
 
 def test_folders__of_the_package__are_small_enough_to_look_through():
-    folders = {path.parent for path in _sources()}
+    # Migrations are one numbered sequence, which only grows.
+    folders = {path.parent for path in _sources()} - {PACKAGE / "store/migrations/versions"}
     large = {short(one): len(list(one.glob("*.py"))) for one in folders}
     assert not {name: count for name, count in large.items() if count > 24}
 

@@ -9,10 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.networks import TEST_NETWORKS, network_name
-from rackstream.errors import ChainError, ConfigurationError, Conflict
+from rackstream.errors import ChainError, Conflict
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.settings import AdmissionsSettings
 from rackstream.store.investors.applications import Application, ApplicationStore
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
@@ -27,23 +25,6 @@ _MAX_TRANSFER_GAS: Final = 200_000
 
 _MIN_PRICE_WEI: Final = 50_000_000
 """Gas on a rollup can be almost free, while its transactions still pay for their data."""
-
-_LOCAL_DAY_WEI: Final = 10**21
-_EMPTY: Final = "The platform has no test coins to spare."
-
-
-def day_budget_wei(settings: AdmissionsSettings, chain_id: int) -> int:
-    """Return the faucet's daily budget. Raises ConfigurationError if coins may be real money."""
-    is_local = chain_id == LOCAL_CHAIN_ID
-    if settings.faucet_day_gwei is None:
-        return _LOCAL_DAY_WEI if is_local and settings.faucet_day_usd else 0
-    if settings.faucet_day_gwei and not is_local and chain_id not in TEST_NETWORKS:
-        known = ", ".join(network.name for network in TEST_NETWORKS.values())
-        raise ConfigurationError(
-            f"{settings.prefix}FAUCET_DAY_GWEI needs a test network, and {network_name(chain_id)}"
-            f" is none of these: {known}"
-        )
-    return settings.faucet_day_gwei * 10**9
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,7 +56,7 @@ class GasFaucet:
         """Return why an approved gift must not be sent now, or None."""
         reserved_wei = _RESERVED_GAS * await self._price()
         if await self.client.balance_of(self.account) < gift.wei + reserved_wei:
-            return _EMPTY
+            return "The platform has no test coins to spare."
         transfer = {"from": self.account, "to": gift.wallet, "value": hex(gift.wei)}
         try:
             is_accepted = await self.client.estimate(transfer) <= _MAX_TRANSFER_GAS

@@ -14,11 +14,12 @@ import structlog
 from eth_account.messages import encode_typed_data
 
 from rackstream.admissions.decisions import Decisions, Limits
-from rackstream.admissions.gas_faucet import GasFaucet, day_budget_wei
+from rackstream.admissions.gas_faucet import GasFaucet
 from rackstream.admissions.sign_in import SignIn
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.explain import explain
+from rackstream.chain.networks import TEST_NETWORKS, network_name
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.roles import KYC_PROVIDER_ROLE
@@ -41,8 +42,11 @@ from rackstream.store.database import Database
 from rackstream.store.investors.applications import Application, ApplicationStore
 from rackstream.store.records import record_of
 from rackstream.store.transactions import TransactionState
+from rackstream.types import LOCAL_CHAIN_ID
 
 _log = structlog.get_logger(__name__)
+
+_LOCAL_DAY_WEI: Final = 10**21
 
 _TEMPORARY: Final = ("IdentityRegistry_IssuedInFuture", "IdentityRegistry_NotAProvider")
 """Contract errors that may be temporary. After one of these, the service tries again later."""
@@ -60,6 +64,20 @@ class Metrics(SendingMetrics):
 async def _planned_day() -> PlannedDay:
     # `attest` in tests/gas/ledger.json.
     return PlannedDay("20 admissions", [planned(20, 120_000, 500)])
+
+
+def _gas_budget_wei(settings: AdmissionsSettings, chain_id: int) -> int:
+    """Return the faucet's daily budget. Raises ConfigurationError if coins may be real money."""
+    is_local = chain_id == LOCAL_CHAIN_ID
+    if settings.faucet_day_gwei is None:
+        return _LOCAL_DAY_WEI if is_local and settings.faucet_day_usd else 0
+    if settings.faucet_day_gwei and not is_local and chain_id not in TEST_NETWORKS:
+        known = ", ".join(network.name for network in TEST_NETWORKS.values())
+        raise ConfigurationError(
+            f"{settings.prefix}FAUCET_DAY_GWEI needs a test network, and {network_name(chain_id)}"
+            f" is none of these: {known}"
+        )
+    return settings.faucet_day_gwei * 10**9
 
 
 class Admissions:
@@ -81,7 +99,7 @@ class Admissions:
                 f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD need test money,"
                 f" and chain {deployment.chain_id} has a real stablecoin"
             )
-        day_wei = day_budget_wei(settings, deployment.chain_id)
+        day_wei = _gas_budget_wei(settings, deployment.chain_id)
         self.gives_gas = day_wei > 0
         self._settings = settings
         self._signer = signer
