@@ -94,16 +94,18 @@ def _encoded(parts: Sequence[BatchColumns], used: Selection) -> bytes:
 
 
 def _table(part: BatchColumns, is_used: NDArray[np.bool_]) -> pa.Table:
+    """Build a table with one row per batch: its fields, whether it was used, and its samples."""
     values = part.samples_of()
     values["gpu"] = part.gpu_ids[values["gpu"]]
     samples = pa.StructArray.from_arrays(
         [_array(values[name], kind) for name, kind in _SAMPLE.items()], fields=_SAMPLE_FIELDS
     )
     offsets = np.append(0, np.cumsum(part.batches["count"], dtype=np.int64)).astype(np.int32)
-    lists = pa.ListArray.from_arrays(_array(offsets, pa.int32()), samples, _SAMPLES)
+    samples_by_batch = pa.ListArray.from_arrays(_array(offsets, pa.int32()), samples, _SAMPLES)
     columns = [_array(part.batches[name], kind) for name, kind in _BATCH.items()]
-    bits = _array(np.packbits(is_used, bitorder="little"), pa.bool_(), len(part))
-    return pa.Table.from_arrays([*columns, bits, lists], schema=_SCHEMA)
+    # Arrow stores a boolean as one bit.
+    used = _array(np.packbits(is_used, bitorder="little"), pa.bool_(), len(part))
+    return pa.Table.from_arrays([*columns, used, samples_by_batch], schema=_SCHEMA)
 
 
 def _array(column: NDArray[Any], kind: pa.DataType, length: int | None = None) -> pa.Array:

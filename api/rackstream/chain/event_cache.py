@@ -251,18 +251,21 @@ class EventCache:
         database = self._database
         client = self._client
         tip = database.execute("SELECT block, hash FROM tip").fetchone()
-        if tip and tip[0] > client.newest:
+        tip_number, tip_hash = tip or (-1, None)
+        if tip_number > client.newest:
             return False
         try:
-            is_valid = tip is not None and (await client.block(tip[0])).hash == tip[1]
+            is_valid = tip is not None and (await client.block(tip_number)).hash == tip_hash
         except NodeRefused:
             return False
-        if not is_valid or tip[0] < newest:
+        if not is_valid or tip_number < newest:
             block = await client.block(newest)
             with database:
                 # Another process may have started the cache meanwhile. It then reads again.
-                for table in ("tip",) if is_valid else ("tip", "spans", "logs"):
-                    database.execute(f"DELETE FROM {table}")  # noqa: S608
+                database.execute("DELETE FROM tip")
+                if not is_valid:
+                    database.execute("DELETE FROM spans")
+                    database.execute("DELETE FROM logs")
                 database.execute("INSERT INTO tip VALUES (?, ?)", [block.number, block.hash])
         self._checked_until = newest
         return True
@@ -295,8 +298,10 @@ class EventCache:
             with suppress(NodeRefused, Unavailable):
                 while present - absent > 1:
                     middle = (absent + present) // 2
-                    has_code = await client.code_at(address, middle)
-                    absent, present = (absent, middle) if has_code else (middle, present)
+                    if await client.code_at(address, middle):
+                        present = middle
+                    else:
+                        absent = middle
                 # A node that has deleted the block's state may answer that no code exists.
                 if absent >= first and await client.code_at(self._origin, absent):
                     with database:
@@ -351,20 +356,18 @@ class EventCache:
         """Fetch and cache as many blocks as one request allows. Return the highest block number."""
         kept = self._spans_at(last if is_newest_first else first)
         others = (address for address in self._known if address not in kept)
-        addresses = list(dict.fromkeys([*needed, *others]))[: max(MAX_ADDRESSES, len(needed))]
+        max_addresses = max(MAX_ADDRESSES, len(needed))
+        addresses = list(dict.fromkeys([*needed, *others]))[:max_addresses]
         wanted = LogFilter(addresses, [])
         logs, count = await self._client.read_logs(wanted, first, last, is_newest_first)
-        first, last = (last - count + 1, last) if is_newest_first else (first, first + count - 1)
+        if is_newest_first:
+            first = last - count + 1
+        else:
+            last = first + count - 1
         with self._database as database:
             database.executemany(_INSERT_LOG, map(_row, logs))
             for address in addresses:
-                touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
-                values = address, last + 1, first - 1
-                spans = database.execute(f"SELECT first, last {touching}", values)
-                starts, ends = zip((first, last), *spans, strict=True)
-                database.execute(f"DELETE {touching}", values)
-                span = address, min(starts), max(ends)
-                database.execute("INSERT INTO spans VALUES (?, ?, ?)", span)
+                _add_span(database, address, first, last)
         self._show_progress(needed[0])
         return last
 
@@ -379,6 +382,16 @@ class EventCache:
                 " if you interrupt this."
             )
             self._say_at = now + _PROGRESS_SECONDS
+
+
+def _add_span(database: sqlite3.Connection, address: Address, first: int, last: int) -> None:
+    """Record a range of blocks as cached, merged with the ranges that it overlaps or touches."""
+    touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
+    values = address, last + 1, first - 1
+    spans = database.execute(f"SELECT first, last {touching}", values)
+    starts, ends = zip((first, last), *spans, strict=True)
+    database.execute(f"DELETE {touching}", values)
+    database.execute("INSERT INTO spans VALUES (?, ?, ?)", [address, min(starts), max(ends)])
 
 
 def _row(log: Log) -> tuple[object, ...]:

@@ -100,13 +100,11 @@ class DeployedReleases:
         if deployment.stablecoin is None:
             raise DeploymentMissing(deployment.chain_id, "stablecoin")
         releases = self.by_name()
+        optional = {"TestUsd", *PER_CLUSTER, *MARKET}
         for name, release in releases.items():
-            is_optional = release is not releases[SHARE] or name in {
-                "TestUsd",
-                *PER_CLUSTER,
-                *MARKET,
-            }
-            if not is_optional and deployment.find(name) is None:
+            is_added_later = release is not releases[SHARE]
+            is_required = not is_added_later and name not in optional
+            if is_required and deployment.find(name) is None:
                 raise DeploymentMissing(deployment.chain_id, name)
 
     def _of_entry(self, entry: ContractRecord) -> Release:

@@ -103,13 +103,20 @@ async def share_loan(run: Run, **given: Any) -> None:
     """
     action = chosen_action(_ACTIONS, given)
     required, allowed = _ACTIONS[action]
-    names = {name: name for name in (*required, *allowed)} | {"cluster": "cluster_id"}
+    # Maps each old option to the verb's parameter that takes its value.
+    parameters = {option: option for option in (*required, *allowed)}
+    parameters["cluster"] = "cluster_id"
     verb: Verb[...]
     if action == "cluster":
         verb = commands.list_loans if given["borrower"] is None else commands.view
     else:
-        verb, names[action] = _VERBS[action]
-    options = {new: given[name] for name, new in names.items() if new and given[name] is not None}
+        verb, action_parameter = _VERBS[action]
+        parameters[action] = action_parameter
+    options = {
+        parameter: given[option]
+        for option, parameter in parameters.items()
+        if parameter and given[option] is not None
+    }
     if action in _WITHOUT_RISK:
         run.asks = False
     await verb.call(run, **options)

@@ -138,7 +138,9 @@ def income_days(
 
     The cluster went live in the epoch `first`. `payments` must come from unrelated payers only.
     """
-    known = range(max(first // 24, now // 24 - HISTORY_DAYS), now // 24 + 1)
+    today = now // 24
+    oldest_day = max(first // 24, today - HISTORY_DAYS)
+    known = range(oldest_day, today + 1)
     metered: defaultdict[int, list[MeteredHour]] = defaultdict(list)
     for hour in hours:
         metered[hour.epoch // 24].append(hour)
@@ -157,10 +159,13 @@ def income_days(
             arrived[day] += net_usd6 // len(spread)
         period = _days_of(payment, first)
         days = _overlap(period, known)
-        work = sum(busy[day] for day in days)
-        usd6 = net_usd6 * len(days) // (len(period) or 1)
+        busy_in_period = sum(busy[day] for day in days)
+        known_part_usd6 = net_usd6 * len(days) // (len(period) or 1)
         for day in days:
-            received[day] += usd6 * busy[day] // work if work else usd6 // len(days)
+            if busy_in_period:
+                received[day] += known_part_usd6 * busy[day] // busy_in_period
+            else:
+                received[day] += known_part_usd6 // len(days)
         if payment.source is Source.OUTSIDE:
             stated.update(days)
     return [
@@ -212,33 +217,42 @@ def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None
     yardstick, the result is never `matches`.
     """
     recent = days[-LATE_DAYS - MONTH_DAYS - 1 :]
-    yardstick = yardstick or _own_yardstick(days[: -len(recent)])
+    earlier = days[: -len(recent)]
+    yardstick = yardstick or _own_yardstick(earlier)
     if yardstick is None:
         return IncomeCheck(Result.UNCHECKED, None, age_days)
     stated = _by_stated_days(recent, age_days, yardstick)
     if stated.result is Result.LOW or yardstick.basis is Basis.HISTORY:
         return stated
     arrived = _by_arrival(days, age_days, yardstick)
+    if stated.days:
+        return arrived
+    # No income is due for busy hours. An idle cluster can still match, if it is paid anyway.
     is_idle = not any(day.busy_gpu_seconds for day in recent)
-    return arrived if stated.days or (is_idle and arrived.result is Result.MATCHES) else stated
+    if is_idle and arrived.result is Result.MATCHES:
+        return arrived
+    return stated
 
 
 def _by_stated_days(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:
     """Test for `low`. Otherwise return the best period, or none if no income is due yet."""
+    # Each period is `days[:end]`. These lists have its totals at the index `end`.
     values = [0, *accumulate(map(yardstick.value_down_usd6, days))]
     received = [0, *accumulate(day.received_usd6 for day in days)]
-    due = len(days) - 1 - LATE_DAYS
+    due_end = len(days) - 1 - LATE_DAYS
+    ends = range(max(due_end, MIN_DAYS), len(days) + 1)
+    # The longest period comes first, so it wins a tie.
     reached_bps = {
-        end: min(received[end] * BPS // values[end], BPS)
-        for end in range(len(days), max(due, MIN_DAYS) - 1, -1)
-        if values[end]
+        end: min(received[end] * BPS // values[end], BPS) for end in reversed(ends) if values[end]
     }
-    best = max(reached_bps, key=reached_bps.__getitem__, default=None)
-    if best and reached_bps[best] >= MIN_BPS:
-        return _sums(days[:best], age_days, yardstick)
-    if due not in reached_bps:
+    best_end = max(reached_bps, key=lambda end: reached_bps[end], default=None)
+    if best_end and reached_bps[best_end] >= MIN_BPS:
+        return _sums(days[:best_end], age_days, yardstick)
+    if due_end not in reached_bps:
         return IncomeCheck(Result.UNCHECKED, yardstick.basis, age_days)
-    end = max((end for end in reached_bps if days[end - 1].has_statement), default=due)
+    # Report the shortfall up to the last statement, or else for the days whose income is due.
+    stated_ends = [end for end in reached_bps if days[end - 1].has_statement]
+    end = max(stated_ends, default=due_end)
     return replace(_sums(days[:end], age_days, yardstick), result=Result.LOW)
 
 
@@ -248,9 +262,12 @@ def _by_arrival(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> Inc
     arrived_usd6 = sum(day.arrived_usd6 for day in period)
     check = replace(_sums(period, age_days, yardstick), received_usd6=arrived_usd6)
     target_usd6 = check.forecast_usd6 or check.expected_usd6
-    needed = max(MATCH_BPS * target_usd6, MIN_BPS * check.expected_usd6)
-    is_enough = len(period) >= MIN_DAYS and 0 < needed <= BPS * arrived_usd6
-    return replace(check, result=Result.MATCHES) if is_enough else check
+    is_comparable = len(period) >= MIN_DAYS and target_usd6 > 0
+    reaches_target = arrived_usd6 * BPS >= target_usd6 * MATCH_BPS
+    covers_busy_hours = arrived_usd6 * BPS >= check.expected_usd6 * MIN_BPS
+    if is_comparable and reaches_target and covers_busy_hours:
+        return replace(check, result=Result.MATCHES)
+    return check
 
 
 def _sums(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:

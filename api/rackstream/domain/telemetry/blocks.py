@@ -243,7 +243,10 @@ def _numbered(ids: NDArray[np.void]) -> tuple[NDArray[np.void], NDArray[np.uint3
 
 
 def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> NDArray[np.intp]:
-    shifts = starts - (np.cumsum(lengths) - lengths) * step
+    """Concatenate one range per start. Starts [10, 50] and lengths [2, 1] give [10, 11, 50]."""
+    # Count through the whole result, and shift each range from its position to its start.
+    positions = np.cumsum(lengths) - lengths
+    shifts = starts - positions * step
     numbers: NDArray[np.intp] = np.repeat(shifts, lengths)
     numbers += np.arange(0, len(numbers) * step, step)
     return numbers

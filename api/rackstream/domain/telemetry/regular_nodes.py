@@ -127,11 +127,7 @@ class _Part(NamedTuple):
                 known = listed
                 row_of = row_of or {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
                 rows = np.array([row_of.get(it, -1) for it in part.gpu_ids.tolist()], np.int32)
-                whole = np.append(sizes, 0).take(rows)
-                # A node is whole only if its other GPUs follow. No run passes the end of the list.
-                last = np.minimum(np.arange(len(rows)) + np.maximum(whole, 1), len(rows)) - 1
-                jumps = np.cumsum(np.diff(rows, prepend=0) != 1)
-                whole[jumps.take(last) != jumps] = 0
+                whole = _whole_node_sizes(rows, sizes)
             yield cls(part, slice(start, start + len(part)), rows, whole)
             start += len(part)
 
@@ -201,3 +197,20 @@ def _out_of_step(parts: Sequence[_Part], counts: NDArray[Any], readings: Columns
         after = node.take(chosen.take(falls + 1))
         nodes.append(after[after == before])
     return np.concatenate(nodes)
+
+
+def _whole_node_sizes(rows: NDArray[np.int32], sizes: _Positions) -> _Positions:
+    """For each GPU of a block, return the size of the node that begins with it. The size is 0 if no
+    node begins there, or if the node's other GPUs do not follow in order.
+
+    `rows` has each GPU's row in the roster, or -1 for an unknown GPU.
+    """
+    # Row -1 takes the appended 0.
+    whole: _Positions = np.append(sizes, 0).take(rows)
+    node_ends = np.arange(len(rows)) + np.maximum(whole, 1)
+    # No run of samples passes the end of the list, so a node that is cut off there never matches.
+    last_gpus = np.minimum(node_ends, len(rows)) - 1
+    jumps_so_far = np.cumsum(np.diff(rows, prepend=0) != 1)
+    is_interrupted = jumps_so_far.take(last_gpus) != jumps_so_far
+    whole[is_interrupted] = 0
+    return whole

@@ -167,11 +167,12 @@ class Outlook:
         for case in self.cases:
             payback = case.payback_month
             default = case.default_month
+            outcome = f"paid back in month {payback}" if payback else "never paid back"
+            if default:
+                outcome += f", a loan defaults in month {default}"
             yield (
                 f"{name_of(case)}: {dollars(case.back_usd6(STAKE_USD6), decimals=0)} back,"
-                f" {return_of(case)} a year,"
-                f" {f'paid back in month {payback}' if payback else 'never paid back'}"
-                f"{f', a loan defaults in month {default}' if default else ''}."
+                f" {return_of(case)} a year, {outcome}."
             )
 
     def describe(self) -> list[str]:

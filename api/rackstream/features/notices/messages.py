@@ -277,11 +277,13 @@ def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
 
 
 def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
+    """Warn of an auction that failed, has sold the cluster, or is under way."""
     stage = sale.stage(now)
     floor = sale.floor_usd6
     action = _see(cluster.id, "See the bids", "/auction", "auction view")
-    if stage is Stage.FAILED or (stage is Stage.NONE and sale.number and floor):
-        lowest = f"is {dollars(floor)}" if stage is Stage.NONE else "is a quarter lower"
+    has_failed_earlier = stage is Stage.NONE and sale.number and floor
+    if stage is Stage.FAILED or has_failed_earlier:
+        lowest = f"is {dollars(floor)}" if has_failed_earlier else "is a quarter lower"
         text = f"The last auction of this cluster sold nothing: the next one’s floor {lowest}."
         yield Notice(Kind.FAILED_AUCTION, WARNING, cluster.id, text, action, key=sale.number)
     if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):

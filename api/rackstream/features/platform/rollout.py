@@ -227,7 +227,9 @@ async def _role_calls(platform: Platform, holders: RoleHolders, window_seconds: 
         if released.role is not None:
             grants.append((released.role, record.address))
     calls += await _grant_calls(platform, [*grants, *holders.grants()])
-    return calls + await _notice_calls(platform, holders.registrar) if needs_notice else calls
+    if needs_notice:
+        calls += await _notice_calls(platform, holders.registrar)
+    return calls
 
 
 async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:

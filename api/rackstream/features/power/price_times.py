@@ -127,18 +127,15 @@ class PriceTimes:
 
     def _without_ranges(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
         """Replace ranges such as `00:00 - 01:00`, `00:00-01:00` and `00 - 01` by their starts."""
-        # 04:00-05:00 can also be a time with a UTC offset. Then the span varies from row to row.
-        tight = filter(None, (_TIGHT_RANGE.search(cell.time) for cell in cells))
-        lengths = Counter(
-            60 * (int(found[3]) - int(found[1])) + int(found[4]) - int(found[2]) for found in tight
-        )
-        is_tight = any(0 < minutes <= 60 and 2 * n > len(cells) for minutes, n in lengths.items())
+        is_tight = _has_tight_ranges(cells)
         starts = []
         for cell in cells:
             if found := _HOUR_RANGE.fullmatch(cell.time):
                 start = f"{found[1]}:00"
+            elif is_tight:
+                start = cell.time.rpartition("-")[0]
             else:
-                start = cell.time.rpartition("-")[0] if is_tight else _RANGE.split(cell.time)[0]
+                start = _RANGE.split(cell.time)[0]
             if start != cell.time:
                 self._stamps = "start"
             starts.append(replace(cell, time=start or cell.time))
@@ -331,3 +328,17 @@ def _zone_name(cell: TimeCells) -> str:
     """Return the zone name that follows the time, or else the value in the zone column."""
     found = _ZONE_NAME.search(cell.time)
     return found[1] or found[2] if found else cell.zone
+
+
+def _has_tight_ranges(cells: Sequence[TimeCells]) -> bool:
+    """Whether most cells are ranges without spaces, of one length of up to an hour.
+
+    `04:00-05:00` can also be a time with a UTC offset. Then the length varies from row to row.
+    """
+    lengths: Counter[int] = Counter()
+    for cell in cells:
+        if found := _TIGHT_RANGE.search(cell.time):
+            start_minute = 60 * int(found[1]) + int(found[2])
+            end_minute = 60 * int(found[3]) + int(found[4])
+            lengths[end_minute - start_minute] += 1
+    return any(0 < minutes <= 60 and 2 * count > len(cells) for minutes, count in lengths.items())

@@ -503,14 +503,18 @@ class TradeCheck:
         return None
 
     async def _nearest(self, units: int) -> list[int]:
+        """Find the amounts nearest to `units` that can be traded. The candidates are the bounds at
+        which a rule or a balance begins to prevent the trade."""
         terms = self._offer.terms
         bounds, available, dollars = await asyncio.gather(
             holding_bounds(self._platform.identity, self._share.address, self._seller, self._buyer),
             self._share.read("availableBalanceOf", self._seller),
             self._coin.balance_of(self._buyer),
         )
-        bounds |= {terms.min_shares, terms.shares_for(0) + 1}
-        bounds |= {available, terms.shares_for(dollars), self._covered}
+        min_with_a_price = terms.shares_for(0) + 1
+        max_affordable = terms.shares_for(dollars)
+        bounds |= {terms.min_shares, min_with_a_price}
+        bounds |= {available, max_affordable, self._covered}
         return await nearest_passing(units, bounds, self._obstacle)
 
 

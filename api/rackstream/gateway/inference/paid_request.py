@@ -239,17 +239,18 @@ class PaidInference:
     def _candidates(
         self, request: InferenceRequest, choices: list[Choice], payment: RequestPayment
     ) -> dict[Upstream, Choice]:
-        """Select the servers that the payment can pay, and whose context fits the prompt if any
-        does."""
+        """Select the servers that the payment can pay. Drop those whose context is known to be too
+        small for the prompt, unless none would remain."""
         if payment.cluster_id is not None:
             choices = [
                 choice for choice in choices if choice.served.cluster_id == payment.cluster_id
             ]
         if tokens := request.counted_input:
-            context_of = self.model_info.context_tokens
-            fitting = [
-                choice for choice in choices if tokens <= (context_of(choice.served) or tokens)
-            ]
+            fitting = []
+            for choice in choices:
+                context_tokens = self.model_info.context_tokens(choice.served)
+                if not context_tokens or tokens <= context_tokens:
+                    fitting.append(choice)
             choices = fitting or choices
         return {choice.served.upstream: choice for choice in choices}
 

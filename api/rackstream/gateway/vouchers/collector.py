@@ -326,8 +326,11 @@ class Collector:
         at_risk = set(self._at_risk.intersection(owing))
 
         async def check(channel: tuple[Address, Address]) -> None:
-            is_at_risk = (await self.accounts.channel(*channel)).is_at_risk(now)
-            (at_risk.add if is_at_risk else at_risk.discard)(channel)
+            state = await self.accounts.channel(*channel)
+            if state.is_at_risk(now):
+                at_risk.add(channel)
+            else:
+                at_risk.discard(channel)
 
         try:
             await map_concurrently(check, owing, _MAX_CONCURRENT_READS)

@@ -87,7 +87,8 @@ class TimeSeries:
         end = min(end, self.clock.now())
         if end <= start:
             return []
-        uses_sums = not by_gpu and (start * 1_000) % PERIOD_MS == (step * 1_000) % PERIOD_MS == 0
+        is_aligned = (start * 1_000) % PERIOD_MS == 0 and (step * 1_000) % PERIOD_MS == 0
+        uses_sums = is_aligned and not by_gpu
         parts = await self._parts(cluster_id, start, end, uses_sums)
         try:
             stored = await self._batches(cluster_id, parts, step, by_gpu)
@@ -95,9 +96,13 @@ class TimeSeries:
             summed = [part for part in parts if part.periods is not None]
             if not summed:
                 raise
-            skipped_steps = -(-(summed[0].from_ms // 1_000 - start) // step)
-            start, end = start + skipped_steps * step, summed[-1].until_ms // 1_000
-            parts = [part for part in parts if summed[0].from_ms <= part.from_ms < end * 1_000]
+            # There are too many samples to read. Narrow the range to the time that has sums.
+            summed_from_ms = summed[0].from_ms
+            skipped_seconds = summed_from_ms // 1_000 - start
+            skipped_steps = (skipped_seconds + step - 1) // step
+            start += skipped_steps * step
+            end = summed[-1].until_ms // 1_000
+            parts = [part for part in parts if summed_from_ms <= part.from_ms < end * 1_000]
             stored = await self._batches(cluster_id, parts, step, by_gpu)
         windows = list(pairwise([*range(start, end, step), end]))
         uuids = await self._uuids(cluster_id, parts) if by_gpu else None

@@ -336,20 +336,24 @@ class CallPage:
 
     @property
     def waits(self) -> str:
+        """Say whose consent or which date the call still waits for."""
         ready_at = self.call.ready_at
         waits_for = self.call.waits_for
-        is_silent = not {Office.SPONSOR, Office.HOLDERS} & self.call.consents.keys()
+        answered = self.call.consents
+        is_sponsor_silent = Office.SPONSOR not in answered and Office.HOLDERS not in answered
         if Office.SPONSOR in waits_for:
             return "The sponsor objects."
         others = f"Waits for {' and '.join(OFFICES[office] for office in waits_for)}"
         if ready_at is None:
-            return f"{others}." + (" The sponsor has not answered either." if is_silent else "")
+            if is_sponsor_silent:
+                return f"{others}. The sponsor has not answered either."
+            return f"{others}."
         if ready_at <= self.now:
             return "Anybody can have it done now."
         if waits_for:
             return f"{others}, or without an answer until {filters.moment(ready_at, self.now)}."
         notice = f"Its notice runs until {filters.moment(ready_at, self.now)}."
-        return f"{notice} It is shorter if the sponsor agrees." if is_silent else notice
+        return f"{notice} It is shorter if the sponsor agrees." if is_sponsor_silent else notice
 
     @property
     def consents(self) -> str:

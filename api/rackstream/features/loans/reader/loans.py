@@ -256,6 +256,8 @@ class LoanReader:
             due = await facility.service_due_usd6(next_due_at, block=at)
             next_due = max(due - assigned_usd6, 0)
         agent_shares = await facility.balance_of(state.terms.agent, block=at) if debt else 0
+        min_deposit = 0 if state.lent_usd6 else await facility.min_mint(block=at)
+        agent_stake = await facility.owed_usd6(agent_shares, block=at) if agent_shares else 0
         return LoanReading(
             address=address,
             name=name,
@@ -266,13 +268,11 @@ class LoanReader:
             is_in_default=is_in_default,
             lendable_usd6=lendable,
             limit=limit,
-            min_deposit_usd6=0 if state.lent_usd6 else await facility.min_mint(block=at),
+            min_deposit_usd6=min_deposit,
             assigned_usd6=assigned_usd6,
             next_due_at=next_due_at if next_due else 0,
             next_due_usd6=next_due,
-            agent_stake_usd6=await facility.owed_usd6(agent_shares, block=at)
-            if agent_shares
-            else 0,
+            agent_stake_usd6=agent_stake,
         )
 
     async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:
