@@ -23,6 +23,7 @@ from rackstream.kit.cli.options import (
     again_option,
     cluster_argument,
 )
+from rackstream.option_names import uses_keywords
 from rackstream.tables.options import layout_option
 
 if TYPE_CHECKING:
@@ -93,6 +94,14 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
         tx_hash = to_hex(sent.receipt.tx_hash)
         text = f"{price(amount)} paid to cluster {cluster_id}, transaction {tx_hash}"
         run.say(text, amountUsd6=amount)
+        run.warn(f"Next, anybody can pass it on with `{distribute_step(cluster_id)}`.")
+
+
+def distribute_step(cluster_id: int) -> str:
+    """Return what the user types to distribute a cluster's income: a Python call or a command."""
+    if uses_keywords():
+        return f"distribute({cluster_id})"
+    return f"rackstream income distribute {cluster_id}"
 
 
 @income.sends("import", signer="the cluster's first operator")

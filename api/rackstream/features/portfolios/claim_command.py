@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from rackstream.errors import ContractReverted, TransactionRefused
-from rackstream.features.income.commands import income, owner_option
+from rackstream.features.income.commands import distribute_step, income, owner_option
 from rackstream.formatting import price
-from rackstream.kit.cli.options import ID, Wallet
-from rackstream.option_names import uses_keywords
+from rackstream.kit.cli.options import CLUSTER_ID, Wallet
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -30,7 +29,7 @@ _READ_SECONDS: Final = 120
 @click.option(
     "--cluster",
     "cluster_ids",
-    type=ID,
+    type=CLUSTER_ID,
     multiple=True,
     help="Id of a cluster. Repeatable; default: all clusters.",
 )
@@ -80,13 +79,13 @@ async def claim(
         raise TransactionRefused(claims.cannot_pay(refusals), value=owner)
     if not has_paid:
         run.say(f"{owner} has no income to claim", claims=[])
-        await _say_undistributed(run, shares, owner)
+        await _say_coming_income(run, shares, owner)
 
 
-async def _say_undistributed(
+async def _say_coming_income(
     run: Run, shares: Mapping[ClusterId, ClusterShare], owner: Address
 ) -> None:
-    """Point out income that a holder's clusters have received, but not passed on yet."""
+    """Point out income that a holder's clusters have received, but that cannot be claimed yet."""
     from rackstream.features.income.reader import holders_part
 
     for cluster_id, share in shares.items():
@@ -94,12 +93,12 @@ async def _say_undistributed(
         with suppress(ContractReverted):
             is_held = await share.read("balanceOf", owner) > 0
             if is_held and (usd6 := await holders_part(run.platform, cluster_id)):
-                command = f"rackstream income distribute {cluster_id}"
-                step = f"distribute({cluster_id})" if uses_keywords() else command
                 run.say(
                     f"Cluster {cluster_id} has {price(usd6)} for its holders. It streams to them"
-                    f" once anybody runs `{step}`."
+                    f" once anybody runs `{distribute_step(cluster_id)}`."
                 )
+            if is_held and (await share.stream_state()).rate_per_second:
+                run.say(f"Cluster {cluster_id} is streaming income to its holders. Claim later.")
 
 
 def _say_claims(

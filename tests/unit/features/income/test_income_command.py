@@ -58,12 +58,19 @@ def unsent(terminal, line, account=None):
     return text
 
 
+def test_pay__symbol_instead_of_id__says_where_to_find_the_id(terminal, customer):
+    result = terminal.run("income pay SHED --dollars 30", customer)
+
+    assert "`rackstream cluster list` shows the ids" in result.stderr
+
+
 def test_pay__same_reference_again__sends_nothing(terminal, life, customer):
     pay = "income pay 1 --dollars 30 --kind lease"
 
     first = terminal.run(f"{pay} --ref 'invoice 7'", customer)
     assert first.stdout.count("$30.00 paid to cluster 1, transaction 0x") == 1
     assert "running cost is up to $64.24 a day" in first.stderr
+    assert "`rackstream income distribute 1" in first.stderr
     assert "nothing sent" in unsent(terminal, f"{pay} --ref 'invoice 7'", customer)
     terminal.old("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
     for _ in range(2):
@@ -120,7 +127,14 @@ def test_claim__two_clusters__are_paid_in_one_transaction(terminal, life, stream
     ]
     assert (len(document["steps"]), balance(life, holder)) == (1, 22_500_000 - 2)
     for account in (holder, keeper):
-        assert "has no income to claim" in unsent(terminal, "income claim", account)
+        assert unsent(terminal, "income claim", account).endswith("has no income to claim\n")
+
+
+def test_claim__before_anything_has_streamed__says_to_claim_later(terminal, customer, holder):
+    terminal.ok("income pay 1 --dollars 0.0001", customer)
+    terminal.ok("income distribute 1")
+
+    assert "Cluster 1 is streaming income" in unsent(terminal, "income claim", holder)
 
 
 def test_claim__more_clusters_than_fit_in_one_transaction__are_all_paid(
