@@ -147,7 +147,11 @@ def test_plan_take__as_circumstances_change__names_each_obstacle(place):
         ("ada", "--cluster 1 --sell 1001 --price 1", "seller has 1,000 shares"),
         ("ada", "--cluster 1 --sell 50 --price 1 --taker TEST::19", "least holding of 100"),
         ("ben", f"--cluster 1 --buy 1 --price {FUNDS // USD + 1}", "the buyer has"),
-        ("mira", "--cluster 1 --buy 100 --price 1", "no longer. Apply on the platform’s page"),
+        (
+            "mira",
+            "--cluster 1 --buy 100 --price 1",
+            "is not admitted. Apply on the platform’s page",
+        ),
         ("ada", "--cluster 1 --sell 0 --price 1", "number of shares is 0"),
         ("ada", "--cluster 1 --sell 1 --price 1e30", "The price is"),
         ("ada", "--cluster 1 --sell 1", "--sell requires --price"),
