@@ -32,7 +32,8 @@ def main() -> int:
 
 
 def _serve(settings: AdmissionsSettings) -> int:
-    signer, token = settings.signer(settings.chain_id), _token(settings.token_file)
+    signer = settings.signer(settings.chain_id)
+    token = _token(settings.token_file)
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     with (
         listen(settings.host, settings.port) as listening,

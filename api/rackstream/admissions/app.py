@@ -95,7 +95,8 @@ def _service(request: Request) -> Admissions:
 
 
 async def _limit(request: Request) -> None:
-    allowance, ip = request.app.state.allowance, client_ip(request.scope)
+    allowance = request.app.state.allowance
+    ip = client_ip(request.scope)
     if allowance.wait_seconds(ip):
         most = _PER_SECOND * BURST_SECONDS
         raise Overloaded("requests from this IP address", most + 1, most)
@@ -170,7 +171,8 @@ async def post_challenge(request: Request) -> dict[str, str]:
 
 @public.post("/application")
 async def post_application(request: Request) -> OwnApplication:
-    service, body = _service(request), await _body(request, SignedBody)
+    service = _service(request)
+    body = await _body(request, SignedBody)
     wish = await service.sign_in.verify(body.nonce, bytes.fromhex(body.signature[2:]))
     return _own(service, await service.decisions.apply(wish, client_ip(request.scope)))
 
@@ -178,7 +180,8 @@ async def post_application(request: Request) -> OwnApplication:
 @public.post("/status")
 async def post_status(request: Request) -> OwnApplication:
     """Get an application's state. This is a POST, to keep the secret code out of logged URLs."""
-    service, body = _service(request), await _body(request, CodeBody)
+    service = _service(request)
+    body = await _body(request, CodeBody)
     return _own(service, await service.decisions.get(body.code))
 
 
@@ -208,7 +211,12 @@ async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> Ap
     investor_id = bytes.fromhex(body.investor_id[2:]) if body.investor_id else None
     group = InvestorClass[body.investor_class.upper()]
     approval = Approval(
-        investor_id, body.country, group, body.days, body.add_wallet, body.reinstate
+        investor_id=investor_id,
+        country=body.country,
+        investor_class=group,
+        days=body.days,
+        add_wallet=body.add_wallet,
+        reinstate=body.reinstate,
     )
     service = _service(request)
     return await _for_provider(service, await service.decisions.approve(code, approval))

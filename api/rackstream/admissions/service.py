@@ -130,7 +130,13 @@ class Admissions:
             admits_all=settings.admit_all,
         )
         self._runtime = Runtime(
-            settings, LocalSigner(signer), client, database, clock, self.metrics, plan=_planned_day
+            settings=settings,
+            account=LocalSigner(signer),
+            client=client,
+            database=database,
+            clock=clock,
+            metrics=self.metrics,
+            plan=_planned_day,
         )
         self._sender = self._runtime.sender
         self.is_started = False

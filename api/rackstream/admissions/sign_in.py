@@ -59,7 +59,8 @@ class SignIn:
         """Create the message that the wallet must sign at `origin`. Raises NotAuthorised."""
         if origin not in self._origins:
             raise NotAuthorised(f"applications are taken only at {self._origins[0]}", value=origin)
-        now, (scheme, _, domain) = datetime.now(UTC), origin.partition("://")
+        now = datetime.now(UTC)
+        scheme, _, domain = origin.partition("://")
         message = siwe.SiweMessage(
             # Wallets assume https, and older ones cannot read a scheme.
             scheme=None if scheme == "https" else scheme,

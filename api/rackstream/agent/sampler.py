@@ -186,7 +186,8 @@ class Sampler:
         self._expire_old()
 
     async def _release_gpus(self) -> None:
-        seconds, self._release_seconds = self._release_seconds, 0.0
+        seconds = self._release_seconds
+        self._release_seconds = 0.0
         try:
             await self.source.release()
         except SourceUnavailable as error:

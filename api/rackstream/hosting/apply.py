@@ -45,7 +45,8 @@ _REGISTRARS_FILE: Final = "registration.json"
 
 async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     """Run all steps. If another party must act first, say so and raise WaitingForPlatform."""
-    platform, is_own = run.platform, config.platform is None
+    platform = run.platform
+    is_own = config.platform is None
     for warning in config.own_cluster.warnings() if config.own_cluster else ():
         run.warn(f"warning: {warning}")
     _keep_record(run, config)
@@ -96,7 +97,8 @@ def _keep_record(run: Run, config: Config) -> None:
 
 
 async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]) -> str:
-    name, serve = config.path.name, "`rackstream serve` runs its services."
+    name = config.path.name
+    serve = "`rackstream serve` runs its services."
     if waiting and config.own_cluster is not None:
         return "\n  ".join([f"Cluster {cluster_id} still differs from {name}:", *waiting])
     if waiting:
@@ -109,7 +111,8 @@ async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]
 
 async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
     """Bring the account's own cluster live. Returns a message for each step that is still open."""
-    platform, gpus = run.platform, GpuSet(ClusterId(cluster_id), config.gpus)
+    platform = run.platform
+    gpus = GpuSet(ClusterId(cluster_id), config.gpus)
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
     waiting = await successors.become_issuer(run, cluster_id)
@@ -133,7 +136,9 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
 
 async def _register(run: Run, config: Config) -> int:
     """Register the cluster and open its funding, if necessary. Return the cluster's id."""
-    platform, owner, cluster = run.platform, run.address, config.cluster
+    platform = run.platform
+    owner = run.address
+    cluster = config.cluster
     cluster_id = await _find(run, config)
     if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:
         raise Conflict(
@@ -153,8 +158,10 @@ async def _register(run: Run, config: Config) -> int:
         await run.send(lambda: plans.register(platform, owner, without_id, owner))
         cluster_id = await _find(run, config)
         assert cluster_id is not None
-    state, share = await platform.cluster(cluster_id), await platform.share(cluster_id)
-    name, symbol = await share.name(), await share.symbol()
+    state = await platform.cluster(cluster_id)
+    share = await platform.share(cluster_id)
+    name = await share.name()
+    symbol = await share.symbol()
     wanted = cluster.name, cluster.symbol, cluster.authorised_shares
     if (name, symbol, state.authorised_shares) != wanted:
         raise Conflict(
@@ -173,8 +180,11 @@ async def _find(run: Run, config: Config) -> int | None:
     manifest's cluster id. Other settings are ignored, so editing them never causes a second
     registration.
     """
-    platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
-    registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)
+    platform = run.platform
+    owner = run.address
+    listed = config.gpus.cluster_id
+    registry = platform.registry
+    ids = range(await platform.registry.cluster_count(), 0, -1)
     block = (await platform.client.block()).number
     issuers = await read_together(platform.client, [(registry, "issuerOf", n) for n in ids], block)
     own = [cluster_id for cluster_id, issuer in zip(ids, issuers, strict=True) if issuer == owner]
@@ -199,7 +209,9 @@ async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
 
 async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:
     """Submit the manifest to remote reporters, issue the shares, and go live."""
-    platform, owner, cluster_id = run.platform, run.address, gpus.cluster_id
+    platform = run.platform
+    owner = run.address
+    cluster_id = gpus.cluster_id
 
     urls = await parties.reporter_urls(platform, config)
 

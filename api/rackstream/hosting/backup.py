@@ -105,7 +105,8 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         TemporaryDirectory(dir=target.parent) as name,
         programs.postgres_of(config).running() as postgres,
     ):
-        work, cipher = Path(name), _cipher(password)
+        work = Path(name)
+        cipher = _cipher(password)
         # Skip the web pages' index, which can be rebuilt from the chain.
         databases = [database for database in postgres.databases() if database != "web"]
         for database in databases:
@@ -259,7 +260,8 @@ async def _restore_keys(
         ensure_key(config.keys, "owner", bytes.fromhex(keys["owner"]))
     owner = accounts.find_signer(str(config.connection.account)).address
     for name, secret in keys.items():
-        keystore, address = keystore_of(config.keys, name), Signer(bytes.fromhex(secret)).address
+        keystore = keystore_of(config.keys, name)
+        address = Signer(bytes.fromhex(secret)).address
         if address in map(accounts.address_in, config.keys.rglob("*.json")):
             continue
         # A key that is being replaced is already revoked, but is still needed for signing.
@@ -292,7 +294,8 @@ async def _loss_bound(config: Config, platform: Platform) -> int:
         return 0
     payments = platform.get(InferencePayments)
     credit = int(programs.setting_of(config, "gateway", "credit_usd6"))
-    names, start = ["Deposited", "Credited", "Refunded", "Locked"], platform.block_of(payments.ABI)
+    names = ["Deposited", "Credited", "Refunded", "Locked"]
+    start = platform.block_of(payments.ABI)
     events = [event async for event in payments.newest_first(names, from_block=start)]
     own = set(map(accounts.address_in, config.keys.rglob("gateway*.json")))
     locks = {
@@ -310,7 +313,8 @@ async def _loss_bound(config: Config, platform: Platform) -> int:
 def _restore_databases(config: Config, dumps: dict[str, Path]) -> None:
     """Load the dumps into a new PostgreSQL data folder. Keep the old one under another name."""
     now = time.time()
-    data, new = config.data / "postgres", config.data / f"postgres-new-{int(now)}"
+    data = config.data / "postgres"
+    new = config.data / f"postgres-new-{int(now)}"
     with Postgres(new).running() as postgres:
         for database, dump in dumps.items():
             # Start above all earlier row ids: fewer than one row is written per millisecond.

@@ -63,9 +63,18 @@ _PUBLIC: Final = ("reporter", "gateway", "web")
 """The services that can have a `publicUrl`."""
 
 _TOP_KEYS: Final = {
-    "rpcUrl", "chainId", "platform", "reporters", "account", "cluster", "sell", "gas", "stablecoin",
-    "roles", "notify",
-}  # fmt: skip
+    "rpcUrl",
+    "chainId",
+    "platform",
+    "reporters",
+    "account",
+    "cluster",
+    "sell",
+    "gas",
+    "stablecoin",
+    "roles",
+    "notify",
+}
 _SALE_KEYS: Final = {
     "url",
     "models",
@@ -78,9 +87,18 @@ _SALE_KEYS: Final = {
 }
 
 _DERIVED: Final = {
-    "chain_id", "rpc_url", "rpc_urls", "deployments_dir", "oracle", "cluster_id", "fleet", "key",
-    "keystore", "keystore_password_file", "reporters",
-}  # fmt: skip
+    "chain_id",
+    "rpc_url",
+    "rpc_urls",
+    "deployments_dir",
+    "oracle",
+    "cluster_id",
+    "fleet",
+    "key",
+    "keystore",
+    "keystore_password_file",
+    "reporters",
+}
 """Settings that are derived from the rest of the file. A section cannot set them."""
 
 
@@ -199,10 +217,13 @@ def read(path: Path) -> Config:
         raise ConfigurationError(
             f"there is no {path}: `rackstream init` writes it", value=str(path)
         )
-    document, problems, folder = read_table(path), Problems(), path.resolve().parent
+    document = read_table(path)
+    problems = Problems()
+    folder = path.resolve().parent
     check = problems.check
     check_keys(document, {*_TOP_KEYS, *SERVICES}, path.name, problems.add)
-    rpc_url, chain_id = check(_node, document), check(_chain_id, document)
+    rpc_url = check(_node, document)
+    chain_id = check(_chain_id, document)
     platform = check(_platform, document, folder)
     account = check(text_in, document, "account")
     reporters = check(_reporters, document)
@@ -219,21 +240,21 @@ def read(path: Path) -> Config:
     problems.raise_any(str(path))
     assert rpc_url and chain_id and account  # noqa: PT018
     return Config(
-        folder / path.name,
-        rpc_url,
-        chain_id,
-        None if platform == OWN_PLATFORM else platform,
-        reporters or (),
-        account,
-        cluster,
-        gpus,
-        manifest or folder / "gpus.json",
-        sales,
-        services,
-        weekly_cap_wei,
-        public_urls,
-        stablecoin,
-        roles,
+        path=folder / path.name,
+        rpc_url=rpc_url,
+        chain_id=chain_id,
+        platform=None if platform == OWN_PLATFORM else platform,
+        reporters=reporters or (),
+        account=account,
+        own_cluster=cluster,
+        listed=gpus,
+        manifest=manifest or folder / "gpus.json",
+        sales=sales,
+        services=services,
+        weekly_cap_wei=weekly_cap_wei,
+        public_urls=public_urls,
+        stablecoin=stablecoin,
+        roles=roles,
         notify=notify,
     )
 
@@ -283,13 +304,15 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
     if not isinstance(tables, list) or not all(isinstance(table, dict) for table in tables):
         problems.add(InvalidInput("sell must be a list of tables: write [[sell]]"))
         return ()
-    check, sales = problems.check, []
+    check = problems.check
+    sales = []
     prices: dict[str, tuple[Price, int | None]] = {}
     slots_by_url: dict[str, int] = {}
     for table in tables:
         check_keys(table, _SALE_KEYS, "[[sell]]", problems.add)
         url = check(server_url, check(text_in, table, "url"))
-        models, gpus = check(_texts, table, "models", True), check(_texts, table, "gpus", False)
+        models = check(_texts, table, "models", True)
+        gpus = check(_texts, table, "gpus", False)
         price = check(Price, check(_dollars, table, "input"), check(_dollars, table, "output"))
         key_file = check(text_in, table, "apiKeyFile") if "apiKeyFile" in table else None
         cached = check(_cached_price, table.get("cachedInput"), price)

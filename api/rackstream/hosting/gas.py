@@ -75,7 +75,8 @@ def needed_gas(services: Collection[str], *, deploys: bool, registers: bool) -> 
 
 async def _lacking(client: ChainClient, config: Config) -> dict[str, tuple[Address, int]]:
     """The account and shortfall of each service that has less than half a week's gas."""
-    price, found = await wei_per_gas(client), {}
+    price = await wei_per_gas(client)
+    found = {}
     for name, gas in WEEKLY_GAS.items():
         if name in config.services:
             address = address_in(newest_of(config.keys, name))
@@ -132,8 +133,10 @@ async def refilled_wei(config: Config, client: ChainClient) -> int:
 async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], int, int]:
     """Return all refills, the gas account's next nonce, and the chain's time."""
     assert config.weekly_cap_wei is not None
-    path, account = config.data / REFILLS_FILE, address_in(keystore_of(config.keys, "gas"))
-    now, nonce = (await client.block()).time, await client.nonce_of(account)
+    path = config.data / REFILLS_FILE
+    account = address_in(keystore_of(config.keys, "gas"))
+    now = (await client.block()).time
+    nonce = await client.nonce_of(account)
     refills = [_Refill(*row) for row in read_json(path)] if path.exists() else []
     noted = max((row.nonce + 1 for row in refills if row.account == account), default=0)
     if nonce > noted:

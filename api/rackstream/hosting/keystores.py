@@ -49,7 +49,8 @@ def newest_of(folder: Path, name: str) -> Path:
 
 def retire(folder: Path, name: str) -> None:
     """Move a key into `replaced/`. Its successor, if there is one, takes its place."""
-    keystore, following = keystore_of(folder, name), keystore_of(folder, name + NEXT)
+    keystore = keystore_of(folder, name)
+    following = keystore_of(folder, name + NEXT)
     if keystore.exists():
         (folder / REPLACED).mkdir(mode=0o700, exist_ok=True)
         _move(keystore, keystore_of(folder / REPLACED, f"{name}-{address_in(keystore)}"))

@@ -59,7 +59,8 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
             return
     holders = await _holders(run, config)
     await rollout.choose_stablecoin(platform, config.stablecoin, not config.stablecoin)
-    terms, rest = [], ["Send the services coins for a week's gas."]
+    terms = []
+    rest = ["Send the services coins for a week's gas."]
     if config.own_cluster is not None:
         terms = [
             "You become a platform with test dollars, and hold all its roles.",
@@ -89,7 +90,9 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
         providers.append(ensure_key(config.keys, "admissions"))
     if config.stablecoin:
         own = {run.address, *map(accounts.address_in, config.keys.glob("*.json"))}
-        client, admin, holders = run.platform.client, named["admin"], set(named.values())
+        client = run.platform.client
+        admin = named["admin"]
+        holders = set(named.values())
         is_contract = await client.code_at(admin) and not await delegate_of(client, admin)
         if own & holders or (len(holders) == 1 and not is_contract):
             raise DeploymentError(
@@ -114,7 +117,8 @@ async def _require_gas(run: Run, config: Config) -> None:
 
 async def admit_owner(run: Run, wallet: Address) -> None:
     """Admit the owner's wallet so that it can receive shares. A revoked wallet stays revoked."""
-    platform, owner = run.platform, run.address
+    platform = run.platform
+    owner = run.address
     known = await platform.identity.attestation_of(wallet)
     if await platform.identity.can_receive(wallet) or (known and not known.expires_at):
         return
@@ -130,9 +134,12 @@ async def admit_owner(run: Run, wallet: Address) -> None:
 
 async def make_api_key(run: Run, config: Config) -> None:
     """Create a trial API key for this machine's gateway, funded with the owner's test dollars."""
-    platform, owner, path = run.platform, run.address, config.keys / API_KEY_FILE
+    platform = run.platform
+    owner = run.address
+    path = config.keys / API_KEY_FILE
     contract = platform.get(InferencePayments)
-    key, gateway = ensure_key(config.keys, "session"), ensure_key(config.keys, "gateway")
+    key = ensure_key(config.keys, "session")
+    gateway = ensure_key(config.keys, "gateway")
     channel = await contract.channel(owner, key, gateway)
     # A revocation lowers the limit to the amount that was collected or is locked.
     is_open = channel.limit_usd6 > channel.collected_usd6 + channel.locked_usd6
@@ -156,7 +163,8 @@ async def make_api_key(run: Run, config: Config) -> None:
 
 async def is_revoked(platform: Platform, owner: Address, key: Address) -> bool:
     """Whether a session key was revoked. Only events show this, not the contract's state."""
-    contract, names = platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
+    contract = platform.get(InferencePayments)
+    names = ["SessionAuthorised", "SessionRevoked"]
     start = platform.block_of(contract.ABI)
     async for event in contract.newest_first(names, from_block=start, first_indexed=owner):
         if event.fields["key"] == key:

@@ -42,8 +42,10 @@ class WaitingForPlatform(Conflict):
 
 async def equip_admissions(run: Run, config: Config) -> list[str]:
     """Give the admission service its role, and let it mint test dollars if it has a faucet."""
-    platform, key = run.platform, address_in(keystore_of(config.keys, "admissions"))
-    authority, role = platform.authority, roles.KYC_PROVIDER_ROLE
+    platform = run.platform
+    key = address_in(keystore_of(config.keys, "admissions"))
+    authority = platform.authority
+    role = roles.KYC_PROVIDER_ROLE
     if not await authority.has_role(role, key):
         if await _had_role(platform, role, key):
             return [
@@ -75,7 +77,8 @@ async def _had_role(platform: Platform, role: int, account: str) -> bool:
 async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
     """Check that the owner can pay the bond, or raise InsufficientFunds. On a test platform, first
     ask the faucet for missing dollars."""
-    platform, owner = run.platform, run.address
+    platform = run.platform
+    owner = run.address
     if await platform.stablecoin.balance_of(owner) >= bond_usd6:
         return
     if platform.deployment.is_test_money and not run.mode.dry_run:
@@ -112,13 +115,16 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
 async def operator_steps(run: Run, config: Config) -> list[str]:
     """List what remains to be done until the cluster that the user operates is live. Raises
     WaitingForPlatform if the user's account has not been appointed as its operator."""
-    platform, gpus, manifest = run.platform, config.gpus, config.manifest.name
+    platform = run.platform
+    gpus = config.gpus
+    manifest = config.manifest.name
     cluster_id = gpus.cluster_id
     is_offered = await find_vehicle(platform, cluster_id) is not None
     if not await platform.authority.is_operator(run.address, cluster_id):
         step = await appointment(platform, cluster_id, run.address)
         raise WaitingForPlatform(f"{run.address} is not the cluster's operator. {step}")
-    party, steps = "trustee" if is_offered else "issuer", []
+    party = "trustee" if is_offered else "issuer"
+    steps = []
     if not await has_gpus(platform, config):
         command = f"rackstream cluster spec schedule {cluster_id} --gpus {manifest}"
         steps.append(f"Send {manifest} to the {party}, who registers the GPUs: `{command}`.")
@@ -176,7 +182,8 @@ async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
 
 async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:
     """Sign and publish the URLs of the gateway and of the investors' application page."""
-    platform, urls = run.platform, config.public_urls
+    platform = run.platform
+    urls = config.public_urls
     directory = config.directory(platform)
     if "admissions" in config.services and "web" in urls and not run.mode.dry_run:
         key = find_signer(str(keystore_of(config.keys, "admissions")))

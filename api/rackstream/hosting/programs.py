@@ -51,7 +51,8 @@ def adopt_settings(path: Path, module: str) -> None:
     config = read(path)
     for name in config.services:
         if SERVICES[name].module == module:
-            postgres, url = postgres_of(config), None
+            postgres = postgres_of(config)
+            url = None
             if name in embedded(config) and postgres.has_process:
                 postgres.start()
                 url = postgres.url(name)
@@ -65,14 +66,14 @@ def program_of(config: Config, name: str, database_url: str | None) -> Program:
         settings["database_url"] = database_url
     variables = {variable_of(name, setting): value for setting, value in settings.items()}
     return Program(
-        name,
-        [sys.executable, "-m", f"rackstream.{SERVICES[name].module}"],
+        name=name,
+        command=[sys.executable, "-m", f"rackstream.{SERVICES[name].module}"],
         # A service's own variable outranks the file, so that secrets can stay out of it.
-        {**variables, **os.environ},
-        config.data / "logs" / f"{name}.log",
-        partial(is_answering, f"{urls[name]}/livez") if name in urls else lambda: True,
-        _READY_SECONDS,
-        config.path.parent,
+        environment={**variables, **os.environ},
+        log=config.data / "logs" / f"{name}.log",
+        is_ready=partial(is_answering, f"{urls[name]}/livez") if name in urls else lambda: True,
+        ready_seconds=_READY_SECONDS,
+        directory=config.path.parent,
     )
 
 

@@ -141,9 +141,11 @@ async def _require_fit(run: Run, config: Config, new: Address) -> None:
 
 
 async def _renew(run: Run, config: Config, name: str) -> None:
-    keys, old = config.keys, newest_of(config.keys, name)
+    keys = config.keys
+    old = newest_of(config.keys, name)
     if old.exists():
-        key, payments = address_in(old), run.platform.get(InferencePayments)
+        key = address_in(old)
+        payments = run.platform.get(InferencePayments)
         gateway = keystore_of(keys, "gateway")
         at = address_in(gateway) if name == "session" and gateway.exists() else key
         await run.send(Plan.of(payments.step("revoke", key, at, text=f"Revoke the key {key}.")))
@@ -169,7 +171,8 @@ async def _renew(run: Run, config: Config, name: str) -> None:
 
 async def _renounce(run: Run, account: str) -> None:
     """Renounce a key's KYC provider role. If the key lacks coins for gas, the owner sends some."""
-    signer, authority = find_signer(account), run.platform.authority
+    signer = find_signer(account)
+    authority = run.platform.authority
     if await authority.has_role(roles.KYC_PROVIDER_ROLE, signer.address):
         fee = _TRANSFER_GAS * await gas.wei_per_gas(authority.client)
         if await authority.client.balance_of(signer.address) < fee:
@@ -179,7 +182,8 @@ async def _renounce(run: Run, account: str) -> None:
 
 
 async def _sweep(run: Run, account: str, to: Address) -> None:
-    client, signer = run.platform.client, find_signer(account)
+    client = run.platform.client
+    signer = find_signer(account)
     wei = await client.balance_of(signer.address) - _TRANSFER_GAS * await gas.wei_per_gas(client)
     if wei > 0:
         await signer.send(client, Step(to, b"", "", wei=wei))
@@ -188,8 +192,11 @@ async def _sweep(run: Run, account: str, to: Address) -> None:
 
 async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     """Transfer the owner's shares, dollars, roles and coins to a new account. Safe to repeat."""
-    platform, old = run.platform, run.address
-    authority, grants, renouncements = platform.authority, [], []
+    platform = run.platform
+    old = run.address
+    authority = platform.authority
+    grants = []
+    renouncements = []
     new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
     if config.platform is None and config.own_cluster is not None:
         await admit_owner(run, new)
@@ -219,7 +226,8 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
         steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
     await run.send(Plan(steps))
     await _sweep(run, str(config.connection.account), new)
-    text, account = config.path.read_text(encoding="utf-8"), line("account", to or _OWN_KEY)
+    text = config.path.read_text(encoding="utf-8")
+    account = line("account", to or _OWN_KEY)
     write_private(config.path, re.sub(r"(?m)^account *=.*", lambda _: account, text, count=1))
     if to is not None:
         retire(config.keys, f"owner{NEXT}")
@@ -231,7 +239,8 @@ async def _collect(run: Run, config: Config, seconds: int) -> int:
     """Run the gateway for up to `seconds` to collect its charges. Return the amount still due."""
     with programs.postgres_of(config).running() as postgres:
         url = programs.setting_of(config, "gateway", "database_url") or postgres.url("gateway")
-        database, gateway = Database(url), programs.program_of(config, "gateway", url)
+        database = Database(url)
+        gateway = programs.program_of(config, "gateway", url)
         hurried = {"port": free_ports(1)[0], "collect_s": 1, "collect_least_usd6": 1}
         changed = {variable_of("gateway", name): str(value) for name, value in hurried.items()}
         gateway.environment = {**gateway.environment, **changed}
@@ -254,7 +263,8 @@ async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool
     """Whether the gateway has a batch in progress, or charges that it can still collect."""
     if await store.open() is not None:
         return True
-    payments, keystore = run.platform.get(InferencePayments), keystore_of(config.keys, "gateway")
+    payments = run.platform.get(InferencePayments)
+    keystore = keystore_of(config.keys, "gateway")
     dues, _ = await store.due(_CHANNELS_CHECKED)
     for payer, key in {(due.payer, due.key) for due in dues} if keystore.exists() else ():
         if await payments.collectable_usd6(payer, key, address_in(keystore)):

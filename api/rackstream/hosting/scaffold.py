@@ -123,7 +123,8 @@ class _Chain:
 
 async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> None:
     """Check the answers, then write `rackstream.toml` at `path`, with keys and GPU manifest."""
-    folder, services = path.parent, answers.services
+    folder = path.parent
+    services = answers.services
     chain = await _ask_chain(answers, folder, say)
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
     servers = [discover(url, api_key) for url in answers.model_servers]
@@ -206,7 +207,8 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
     if answers.url is not None:
         parse_public_url(answers.url, chain_id)
     record = str(folder / "deployments") if answers.is_own else answers.platform
-    connection, apply_url = Connection(urls, chain_id, record), None
+    connection = Connection(urls, chain_id, record)
+    apply_url = None
     if is_joining := not (answers.is_own or answers.reporters):
         apply_url = await join(connection, say, asks=not answers.yes)
     platform = await open_platform(
@@ -346,7 +348,8 @@ def add_profile(
     written: config.Config, earlier: config.Config | None = None, apply_url: str | None = None
 ) -> str:
     """Save a command-line profile for this set-up's chain and account, and return its name."""
-    known, profile = profiles.load().by_name, _profile_of(written)
+    known = profiles.load().by_name
+    profile = _profile_of(written)
     own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"
     names = (f"{stem}-{number}" if number > 1 else stem for number in range(1, len(known) + 2))

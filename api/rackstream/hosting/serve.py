@@ -153,7 +153,8 @@ def _require_applied(config: Config) -> None:
 
 def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool) -> None:
     """Start all services but the agent."""
-    urls, local = programs.urls_of(config), programs.embedded(config)
+    urls = programs.urls_of(config)
+    local = programs.embedded(config)
     for name in urls.keys() - {"agent"} if has_agent else urls:
         host, port = (programs.setting_of(config, name, key) for key in ("host", "port"))
         if ":" not in host:
@@ -163,7 +164,8 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
     if local:
         supervisor.start(postgres)
     for name in config.services.keys() - {"web"}:
-        account, folder = address_in(keystore_of(config.keys, name)), config.data / name
+        account = address_in(keystore_of(config.keys, name))
+        folder = config.data / name
         # Vouchers and samples are bound to their key.
         if name in local and (
             old := postgres.hand_over(name, account, keeps_rows=name != "gateway")
@@ -190,7 +192,8 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
 async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
     """Monitor the services until a key is due for rotation or a command requests a pause. Return
     the names of the services whose keys must be rotated now."""
-    platform, has_changed = status.platform_of(config), asyncio.Event()
+    platform = status.platform_of(config)
+    has_changed = asyncio.Event()
     remedies: dict[str, set[str]] = {}
     submitted: set[bytes] = set()
     alarms = Alarms(config, say) if config.notify else None
@@ -282,7 +285,9 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
     to the local reporter, and tell the user once the gateway is ready."""
     urls = programs.urls_of(config)
     measures = "reporter" in urls and config.listed is not None
-    submitted, is_starting, refusal = None, "gateway" in urls, ""
+    submitted = None
+    is_starting = "gateway" in urls
+    refusal = ""
     while True:
         for supervisor in supervisors:
             supervisor.check()

@@ -54,9 +54,12 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     reporter to the reporter set."""
     if "reporter" not in config.services:
         return []
-    platform, owner, is_own = run.platform, run.address, config.platform is None
+    platform = run.platform
+    owner = run.address
+    is_own = config.platform is None
     signer = find_signer(str(newest_of(config.keys, "reporter")))
-    key, registry = signer.address, platform.contract("ReporterRegistry")
+    key = signer.address
+    registry = platform.contract("ReporterRegistry")
     if key in await platform.oracle.read("reporters"):
         return []
     domain = reporter_registry_domain(config.chain_id, registry.address)
@@ -91,8 +94,10 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
 async def become_issuer(run: Run, cluster_id: int) -> list[str]:
     """Make this account the cluster's issuer, or start the notice period for that. If the change is
     not complete, return instructions for the user."""
-    platform, owner = run.platform, run.address
-    authority, registry = platform.authority, platform.registry
+    platform = run.platform
+    owner = run.address
+    authority = platform.authority
+    registry = platform.registry
     if (issuer := await registry.read("issuerOf", cluster_id)) == owner:
         return []
     if not await authority.has_role(roles.REPLACEMENT_ROLE, owner):
@@ -115,7 +120,8 @@ async def find_due(config: Config, platform: Platform) -> list[str]:
 
     If this machine's reporter is not in the active set, first try to activate the scheduled set.
     """
-    due, client = [], platform.client
+    due = []
+    client = platform.client
     if "reporter" in config.services:
         signer = find_signer(str(keystore := newest_of(config.keys, "reporter")))
         if signer.address not in await platform.oracle.reporters():

@@ -144,7 +144,8 @@ class Paymaster:
         return result
 
     async def _require_planned(self, ticket: Ticket, operation: Mapping[str, Any]) -> None:
-        wallet, calldata = to_address(ticket.wallet), str(operation.get("callData")).lower()
+        wallet = to_address(ticket.wallet)
+        calldata = str(operation.get("callData")).lower()
         # Wallets can append a tracking suffix to the calldata, which accounts ignore.
         is_planned = calldata.startswith(tuple(map(to_hex, _spellings(ticket.calls))))
         if not is_planned or str(operation.get("sender")).lower() != wallet.lower():

@@ -23,7 +23,8 @@ class ArchiveSettings(ServiceEnvironment):
 
     def archive_keys(self) -> tuple[str, str] | None:
         """The access key and the secret key. Raises ConfigurationError if only one is set."""
-        access, secret = self.archive_access_key, self.archive_secret_key
+        access = self.archive_access_key
+        secret = self.archive_secret_key
         if access and secret:
             return access.get_secret_value(), secret.get_secret_value()
         if access or secret:

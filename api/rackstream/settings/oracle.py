@@ -133,9 +133,11 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     def transmitting_key(self) -> Signer | RemoteKey | None:
         """Return the key that sends transactions, or None to use the signing key. Raises
         KeyRefused."""
-        key, keystore = self.transmitter_key, self.transmitter_keystore
+        key = self.transmitter_key
+        keystore = self.transmitter_keystore
         password_file = self.transmitter_keystore_password_file
-        url, address = self.transmitter_signer_url, self.transmitter_signer_address
+        url = self.transmitter_signer_url
+        address = self.transmitter_signer_address
         if url is not None or address is not None:
             return self._remote_key(
                 "TRANSMITTER_SIGNER", url or self.signer_url, address, key or keystore

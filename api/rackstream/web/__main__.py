@@ -34,7 +34,8 @@ def main() -> int:
 
 def _serve(settings: WebSettings) -> int:
     record = partial(deployments.load, settings.deployments_dir, settings.chain_id)
-    deployment, stopping = record(), asyncio.Event()
+    deployment = record()
+    stopping = asyncio.Event()
     with listen(settings.host, settings.port) as listening:
         client = BatchingClient.for_deployment(deployment, *settings.rpc_urls, is_following=True)
         index = _index(settings, client, record)

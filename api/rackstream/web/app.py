@@ -162,12 +162,14 @@ def create_app(
     directory = Directory(client, platform.oracle.address, settings.platform_url)
     follows = bool(settings.platform_url and not settings.reporters)
     reporter_urls = directory.reporter_urls if follows else settings.reporters
-    cache_seconds, wallet_rpc_url = settings.cache_ms / 1_000, _wallet_rpc_url(settings)
+    cache_seconds = settings.cache_ms / 1_000
+    wallet_rpc_url = _wallet_rpc_url(settings)
     held = None if index is None else index.held_clusters
     reader = ChainReader(platform, depth=settings.depth, cache_seconds=cache_seconds, held=held)
     stopping = stopping or asyncio.Event()
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
-    accounts, notices = portfolios.accounts, portfolios.accounts.notices
+    accounts = portfolios.accounts
+    notices = portfolios.accounts.notices
     gateway = GatewayReader(settings.gateway_url)
     parties = PartyReader(
         platform, chain=reader, shared=notices, directory=directory, cache_seconds=cache_seconds

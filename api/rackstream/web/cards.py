@@ -48,13 +48,17 @@ async def read_cards(
         )
         lendable = [loan for loan in loans.loans if loan.lendable_usd6] if loans else []
         return Card(
-            priced,
-            OfferingPage(offering, priced.cluster, reading.block.time) if offering else None,
-            found.outlook if found else None,
-            notices,
-            protections,
-            lendable,
-            await reader.protections(reading, cluster_id, "lenders") if lendable else [],
+            priced=priced,
+            offering=OfferingPage(offering, priced.cluster, reading.block.time)
+            if offering
+            else None,
+            outlook=found.outlook if found else None,
+            notices=notices,
+            protections=protections,
+            loans=lendable,
+            lenders_protections=await reader.protections(reading, cluster_id, "lenders")
+            if lendable
+            else [],
         )
 
     return await asyncio.gather(*map(read, await priced_clusters(site, reading, clusters)))

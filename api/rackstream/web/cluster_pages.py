@@ -40,7 +40,8 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     zoom = next((span for span in ZOOMS if str(span) == hours), HOURS)
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
+    number = reading.known(parse_id(cluster_id))
+    queries = site.find(IndexQueries)
     priced, offering, notices, protections, section, history = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
@@ -49,7 +50,8 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
     )
-    found, reporters = priced.cluster.reading, site.find(GpuMapReader)
+    found = priced.cluster.reading
+    reporters = site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
     return site.page(
         "cluster.html",
@@ -129,7 +131,8 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
 @routes.page("/cluster/{cluster_id}/documents/{digest}")
 async def get_document(request: Request, cluster_id: str, digest: str) -> Response:
     """Serve a cluster's document by its hash, always as a download: it could be hostile HTML."""
-    site, number = site_of(request), parse_id(cluster_id)
+    site = site_of(request)
+    number = parse_id(cluster_id)
     reading = await site.get(ChainReader).latest()
     offering = await site.get(OfferingCache).offering(reading, number)
     prospectus, documents = await _documents(site, await reading.cluster(number), offering)
@@ -147,7 +150,8 @@ async def _documents(
     site: Site, cluster: ClusterReading, offering: OfferingReading | None
 ) -> tuple[Document | None, list[Document]]:
     """Find the cluster's prospectus and its other documents among the server's files."""
-    folder, digest = site.get(DocumentFolder), offering.terms.prospectus if offering else None
+    folder = site.get(DocumentFolder)
+    digest = offering.terms.prospectus if offering else None
     return (
         await folder.prospectus(cluster.id, digest) if digest else None,
         await folder.registered(cluster.id, cluster.spec.documents_root, digest),

@@ -74,7 +74,8 @@ class GpuMap:
     @cached_property
     def rows(self) -> list[GpuRow]:
         uuids = sorted({uuid for hour in self.hours for uuid in hour})
-        size, rows = -(-len(uuids) // MAX_ROWS) or 1, []
+        size = -(-len(uuids) // MAX_ROWS) or 1
+        rows = []
         for first in range(0, len(uuids), size):
             own = uuids[first : first + size]
             name = f"{first + 1}–{first + len(own)}" if len(own) > 1 else f"{first + 1}"

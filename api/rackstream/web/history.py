@@ -74,12 +74,12 @@ async def cluster_history(
         return None
     text = "Income by day: what operator, lenders, reserve and holders got. The table has the same."
     return ClusterHistory(
-        position.number,
-        [day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
-        any(day.lenders_usd6 for day in days),
-        charts.bars(columns, _ends(days[0].day), text),
-        MachineHours(hours) if hours else None,
-        collections,
+        block=position.number,
+        days=[day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
+        has_lenders=any(day.lenders_usd6 for day in days),
+        chart=charts.bars(columns, _ends(days[0].day), text),
+        hours=MachineHours(hours) if hours else None,
+        collections=collections,
     )
 
 

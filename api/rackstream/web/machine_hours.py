@@ -47,10 +47,12 @@ class MachineHours:
         """Draw the energy chart. It is the lowest chart on the page, so it has the time axis."""
         hours = len(self.figures)
         start = self.until - hours * EPOCH_SECONDS
-        slots, words = range(hours, -1, -ceil(hours / 4)), clock
+        slots = range(hours, -1, -ceil(hours / 4))
+        words = clock
         if hours > HOURS:
             first_midnight = -(start // EPOCH_SECONDS) % 24
-            slots, words = range(first_midnight, hours + 1, 24), _weekday
+            slots = range(first_midnight, hours + 1, 24)
+            words = _weekday
         return charts.steps(
             [hour.energy_wh for hour in self.figures.values()],
             [(slot, words(start + slot * EPOCH_SECONDS)) for slot in slots],

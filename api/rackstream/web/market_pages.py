@@ -39,7 +39,9 @@ async def get_market(request: Request, after: str = "0") -> Response:
 
 
 async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
-    block, leases, loans = reading.block, site.get(LeaseCache), site.get(ShareLoanCache)
+    block = reading.block
+    leases = site.get(LeaseCache)
+    loans = site.get(ShareLoanCache)
     book = await site.get(TradeCache).book(block)
     offered = [cluster_id for cluster_id in book.offered_clusters(block.time) if cluster_id > after]
     lending = await loans.lending(block, after, CLUSTERS_A_PAGE + 1)
@@ -81,7 +83,8 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
     """Show a cluster's offers and trades, and forms to buy and sell with `offer` preselected."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    trades, number = site.get(TradeCache), reading.known(parse_id(cluster_id))
+    trades = site.get(TradeCache)
+    number = reading.known(parse_id(cluster_id))
     (card,), book, collateral = await asyncio.gather(
         read_cards(site, reading, [await reading.cluster(number)]),
         trades.offers(reading.block, number),
@@ -114,7 +117,8 @@ async def get_account_market(request: Request, address: str) -> Response:
     owner = parse_address(address, "address")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    trades, leases = site.get(TradeCache), site.get(LeaseCache)
+    trades = site.get(TradeCache)
+    leases = site.get(LeaseCache)
     return site.page(
         "account_market.html",
         reading=reading,

@@ -69,7 +69,8 @@ class DueCallReader:
 
     async def read(self, cluster_id: ClusterId, block: int) -> DueCalls:
         """Find which calls are due at a block. Raises the errors of `ChainClient.request`."""
-        oracle, waterfall = self._oracle, self._waterfall
+        oracle = self._oracle
+        waterfall = self._waterfall
         calls = (
             (oracle.address, oracle.encode_finalize(cluster_id, _MAX_EPOCHS)),
             (waterfall.address, waterfall.encode("distribute", cluster_id)),
@@ -94,7 +95,9 @@ def node_tasks(nodes: NodeStates | None) -> list[OperatorTask]:
     """Return a task to check the nodes that send no samples, if there are any."""
     if nodes is None or not nodes.silent_nodes:
         return []
-    silent, affected, whole = nodes.silent_nodes, nodes.silent_gpus, nodes.gpus
+    silent = nodes.silent_nodes
+    affected = nodes.silent_gpus
+    whole = nodes.gpus
     return [
         OperatorTask(
             Actor.OPERATOR,
@@ -111,8 +114,11 @@ def operator_tasks(
     cluster: ClusterPage, due: DueCalls, tranches: Sequence[TrancheState]
 ) -> list[OperatorTask]:
     """List what is due for a cluster now, and who should do it."""
-    reading, now = cluster.reading, cluster.now
-    reports, income, number = reading.reports, reading.income, reading.id
+    reading = cluster.reading
+    now = cluster.now
+    reports = reading.reports
+    income = reading.income
+    number = reading.id
     tasks = []
     if reports.is_disputed:
         tasks.append(

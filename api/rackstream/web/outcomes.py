@@ -189,7 +189,8 @@ class Call:
 async def get_newest_block(request: Request, address: str) -> Response:
     """Return the newest block and the address's next nonce. The page needs both to find its
     transaction later, even if the wallet replaces it."""
-    client, sender = site_of(request).platform.client, parse_address(address, "address")
+    client = site_of(request).platform.client
+    sender = parse_address(address, "address")
     block, nonce = await asyncio.gather(client.block(), client.nonce_of(sender, "pending"))
     return wallet_answer(block=block.number, nonce=nonce)
 
@@ -208,7 +209,8 @@ async def get_outcome(
     call is pending, the answer has only the block number `since`. The browser's next request
     searches the blocks after that one."""
     platform = site_of(request).platform
-    client, since = platform.client, since_block(request)
+    client = platform.client
+    since = since_block(request)
     call = await _parse_call(
         platform, parse_address(address, "address"), parse_address(to, "to"), data
     )
@@ -373,7 +375,8 @@ async def _revert_of(client: ChainClient, receipt: Receipt) -> ContractReverted 
     errors. None if the replay does not reveal it."""
     sent: Any = await client.request("eth_getTransactionByHash", [to_hex(receipt.tx_hash)])
     if sent is not None and sent.get("to"):
-        to, sender = parse_address(sent["to"], "to"), parse_address(sent["from"], "from")
+        to = parse_address(sent["to"], "to")
+        sender = parse_address(sent["from"], "from")
         data = bytes.fromhex(sent["input"].removeprefix("0x"))
         try:
             await client.call(to, data, sender=sender, block=receipt.block_number)

@@ -24,7 +24,8 @@ routes: Final = Routes(Path(__file__).parent)
 @routes.wallet("/account")
 async def get_account(request: Request, address: str) -> Response:
     """Return the wallet's dollar balance and admission status, for the header and order forms."""
-    account, platform = parse_address(address, "address"), site_of(request).platform
+    account = parse_address(address, "address")
+    platform = site_of(request).platform
     usd6, is_admitted, known = await asyncio.gather(
         platform.stablecoin.balance_of(account),
         platform.identity.can_receive(account),
@@ -38,7 +39,8 @@ async def get_account(request: Request, address: str) -> Response:
 @routes.wallet("/position")
 async def get_position(request: Request, address: str, clusters: str) -> Response:
     """The shares that the wallet can sell in one cluster, and its position there as HTML."""
-    site, owner = site_of(request), parse_address(address, "address")
+    site = site_of(request)
+    owner = parse_address(address, "address")
     reader = site.get(PortfolioReader)
     reading = await site.get(ChainReader).since(since_block(request))
     cluster_id = reading.known(parse_clusters(clusters)[0])

@@ -89,7 +89,8 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).since(since_block(request))
-    reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
+    reader = site.get(PortfolioReader)
+    now = site.clock.now_ms() // 1_000
     holdings, borrowed, history, account = await asyncio.gather(
         reading.holdings(owner),
         site.get(ShareLoanCache).unsettled_in_time(reading.block, owner),
@@ -97,12 +98,16 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
         in_time("account", reader.accounts.read(reading, owner), _PATIENCE_SECONDS),
     )
     portfolio = portfolio_page(owner, holdings, reading.block.time)
-    rates, rate_problem = None, None
+    rates = None
+    rate_problem = None
     try:
         rates = await rates_of(site, currency)
     except InvalidInput as error:
         rate_problem = error.message
-    notices, positions, valuation, protections = None, None, None, None
+    notices = None
+    positions = None
+    valuation = None
+    protections = None
     if account is not None:
         notices, positions, valuation, protections = await asyncio.gather(
             in_time("notices", reader.notices.read(reading, account), _PATIENCE_SECONDS),
@@ -199,7 +204,8 @@ async def get_readyz(request: Request) -> Response:
 
 def _chart_of(income: GrowingAmount) -> str:
     """Chart the income that is yet to be paid out, by hour. Return "" if there is none."""
-    now, end = income.rates[0].since, income.ends_at
+    now = income.rates[0].since
+    end = income.ends_at
     if not income.to_come:
         return ""
     slots = ceil((end - now) / EPOCH_SECONDS)

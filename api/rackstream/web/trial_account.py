@@ -34,7 +34,9 @@ from rackstream.kit.web.site import site_of
 from rackstream.kit.web.wallet import WalletRoute, wallet_answer
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
-_DEPLOYER, _KYC_PROVIDER, _VISITOR = 0, 4, 99
+_DEPLOYER = 0
+_KYC_PROVIDER = 4
+_VISITOR = 99
 """Indexes of accounts in the test mnemonic. In `rackstream up`, account 0 is the deployer and
 account 4 is the KYC provider."""
 
@@ -95,7 +97,8 @@ async def post_send(
     data: Annotated[str, Body(pattern="^0x([0-9a-f]{2})*$", max_length=16_384)],
 ) -> Response:
     """Sign and send a transaction, as a browser wallet would."""
-    site, visitor = site_of(request), _signer(_VISITOR)
+    site = site_of(request)
+    visitor = _signer(_VISITOR)
     step = Step(parse_address(to, "to"), bytes.fromhex(data[2:]), "")
     async with site.get(TrialAccount).turn:
         await _give_gas(request, visitor.address)
@@ -106,7 +109,9 @@ async def post_send(
 @router.post("/dollars")
 async def post_dollars(request: Request, address: _Wallet) -> Response:
     """Send test dollars, and coins for gas, to any wallet."""
-    site, wallet, deployer = site_of(request), parse_address(address, "address"), _signer(_DEPLOYER)
+    site = site_of(request)
+    wallet = parse_address(address, "address")
+    deployer = _signer(_DEPLOYER)
     async with site.get(TrialAccount).turn:
         await _give_gas(request, wallet)
         plan = await mint(site.platform, deployer.address, wallet, TEST_DOLLARS_USD6)
@@ -117,8 +122,10 @@ async def post_dollars(request: Request, address: _Wallet) -> Response:
 @router.post("/admission")
 async def post_admission(request: Request, address: _Wallet) -> Response:
     """Admit any wallet as a professional investor, unless it is already admitted."""
-    site, wallet = site_of(request), parse_address(address, "address")
-    platform, provider = site.platform, _signer(_KYC_PROVIDER)
+    site = site_of(request)
+    wallet = parse_address(address, "address")
+    platform = site.platform
+    provider = _signer(_KYC_PROVIDER)
     async with site.get(TrialAccount).turn:
         if not await platform.identity.can_receive(wallet):
             known = await platform.identity.attestation_of(wallet)
@@ -141,8 +148,10 @@ async def post_loan_wallet(
     request: Request, address: _Wallet, cluster: Annotated[int, Body(ge=1, le=UINT32_MAX)]
 ) -> Response:
     """Admit the wallet that holds an admitted investor's collateral, as a KYC provider would."""
-    site, borrower = site_of(request), parse_address(address, "address")
-    platform, provider = site.platform, _signer(_KYC_PROVIDER)
+    site = site_of(request)
+    borrower = parse_address(address, "address")
+    platform = site.platform
+    provider = _signer(_KYC_PROVIDER)
     async with site.get(TrialAccount).turn:
         context = await ShareLoanContext.open(platform, borrower)
         _, attestation = await wallet_attestation(context, await context.loan_id(cluster, borrower))

@@ -11,7 +11,8 @@ from rackstream.formatting import UNIT, add_up_in_cents, at_least, dollars, pric
 
 
 def describe_stage(sale: Sale, now: int) -> str:
-    lot, stage = sale.lot, sale.stage(now)
+    lot = sale.lot
+    stage = sale.stage(now)
     if stage is Stage.SOLD:
         return f"The cluster was sold to {sale.bids[0].bidder}."
     if lot is None:
@@ -45,7 +46,8 @@ def describe_per_share(parts: PriceDivision, supply: int) -> str:
 
 
 def describe_appraisal(appraisal: Appraisal) -> str:
-    fair, cure = at_least(appraisal.fair_usd6), dollars(appraisal.cure_usd6)
+    fair = at_least(appraisal.fair_usd6)
+    cure = dollars(appraisal.cure_usd6)
     text = f"Keepers close no auction below {fair}, but anybody else can."
     if appraisal.is_floor:
         text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."

@@ -35,7 +35,8 @@ async def enforce(
     Raises NotFound, BidRefused, InsufficientFunds, ContractReverted.
     """
     sale, _ = await read_sale(platform, cluster_id)
-    auction, now = sale.auction, await platform.now()
+    auction = sale.auction
+    now = await platform.now()
     if sale.lot is not None and sale.bids[-1].bidder == lender and sale.stage(now) is Stage.BIDDING:
         return Plan(note=f"You have opened this auction already. {describe_stage(sale, now)}")
     if sale.stage(now) is not Stage.NONE:
@@ -74,7 +75,8 @@ async def enforce(
 async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: int) -> Plan:
     """Plan a bid. Raises NotFound, BidRefused, InsufficientFunds, ContractReverted."""
     sale, _ = await read_sale(platform, cluster_id)
-    lot, now = sale.lot, await platform.now()
+    lot = sale.lot
+    now = await platform.now()
     if lot is None or sale.stage(now) is not Stage.BIDDING:
         raise _refusal("nobody can bid now", sale, now)
     leads = f"You already lead with {price(lot.bid_usd6)}." if lot.bidder == bidder else None
@@ -130,7 +132,9 @@ async def pause(platform: Platform) -> str | None:
 
 def ending(sale: Sale, now: int) -> Step | None:
     """Return the step that closes or expires the running auction; None while bidding is open."""
-    lot, stage, name = sale.lot, sale.stage(now), f"cluster {sale.cluster_id}"
+    lot = sale.lot
+    stage = sale.stage(now)
+    name = f"cluster {sale.cluster_id}"
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
         return sale.auction.step("close", text=text)

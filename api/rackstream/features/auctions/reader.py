@@ -145,7 +145,8 @@ class AuctionReader:
     @cached()
     async def sale(self, cluster_id: ClusterId, block: Block) -> Sale | None:
         """Read the state of a cluster's auction. Returns None if it has no Auction contract."""
-        platform, at = self._platform, block.number
+        platform = self._platform
+        at = block.number
         vehicle = await offered_by(platform, cluster_id, at)
         if vehicle is None or (governance := await governance_of(vehicle, block=at)) is None:
             return None
@@ -168,7 +169,8 @@ class AuctionReader:
         amounts = await map_concurrently(
             lambda bidder: auction.refundable_usd6(bidder, block=at), bidders, _PARALLEL_CALLS
         )
-        is_sold, division = len(placed) < len(events), None
+        is_sold = len(placed) < len(events)
+        division = None
         if lot is not None:
             division = await divide_price(platform, vehicle, cluster_id, lot.bid_usd6, at)
         elif is_sold:
@@ -177,18 +179,22 @@ class AuctionReader:
         is_at_stake = not is_sold and (lot or defaulted)
         loans = await self._loans.read(cluster_id, block) if is_at_stake else None
         return Sale(
-            cluster_id,
-            vehicle,
-            auction,
-            number,
-            lot,
-            is_sold,
-            min_bid,
-            bids,
-            division,
-            defaulted,
-            {bidder: usd6 for bidder, usd6 in zip(bidders, amounts, strict=True) if usd6},
-            Appraisal.of(loans, block.time, await auction.floor_usd6(block=at)) if loans else None,
+            cluster_id=cluster_id,
+            vehicle=vehicle,
+            auction=auction,
+            number=number,
+            lot=lot,
+            is_sold=is_sold,
+            min_bid_usd6=min_bid,
+            bids=bids,
+            division=division,
+            defaulted=defaulted,
+            refundable_usd6={
+                bidder: usd6 for bidder, usd6 in zip(bidders, amounts, strict=True) if usd6
+            },
+            appraisal=Appraisal.of(loans, block.time, await auction.floor_usd6(block=at))
+            if loans
+            else None,
         )
 
     async def openings(self, auction: Auction, block: Block) -> list[DecodedEvent]:

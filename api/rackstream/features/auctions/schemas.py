@@ -53,7 +53,8 @@ class AuctionAnswer(Model):
 def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionAnswer:
     if sale is None:
         return AuctionAnswer.model_validate({"block": block, "clusterId": cluster_id})
-    lot, running = sale.lot, None
+    lot = sale.lot
+    running = None
     if lot is not None:
         running = RunningAuction.from_record(
             lot, min_bid_usd6=sale.min_bid_usd6, enforced_loan=lot.facility

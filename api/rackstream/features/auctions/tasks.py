@@ -69,5 +69,6 @@ class AuctionTasks(TaskFinder):
         if held:
             warnings.append(f"cluster {cluster_id}: the keeper does not close this auction: {held}")
             return []
-        step, verb = ending(sale, block.time), "close" if is_closing else "expire"
+        step = ending(sale, block.time)
+        verb = "close" if is_closing else "expire"
         return [Task(f"{verb}-auction/{name}", step)] if step else []

@@ -56,7 +56,8 @@ async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> No
     owner = owner or run.address
     sent = await run.send(await plan_proceeds_claim(run.platform, run.address, cluster_id, owner))
     for event in sent.events(run.platform.contract("CapitalProceeds"), "CapitalClaimed"):
-        usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+        usd6 = event.fields["amountUsd6"]
+        payee = event.fields["payee"]
         run.say(f"{price(usd6)} of the proceeds paid out for {owner}", amountUsd6=usd6, payee=payee)
 
 
@@ -194,7 +195,8 @@ async def import_statement(
     from rackstream.features.income.statements.choices import Choices, Condition
     from rackstream.features.income.statements.comparison import compare, read_payments
 
-    platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
+    platform = run.platform
+    today = await run.platform.now() // SECONDS_A_DAY
     verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
     choices = Choices(
         days, verdicts, instalments, conditions=list(map(Condition.parse, conditions))
@@ -254,7 +256,8 @@ def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -
     notes += [f"warning: {text}" for text in found.warnings]
     for text in (*notes, *(f"warning: {text}" for text in found.changed)):
         run.warn(text)
-    left_out, due = dict(+summary.left_out), sum(found.due.values())
+    left_out = dict(+summary.left_out)
+    due = sum(found.due.values())
     held = summary.total_usd6 - sum(left_out.values()) - found.paid_usd6 - due
     parts = {
         "in the file": summary.total_usd6,
@@ -324,7 +327,8 @@ async def uptime(run: Run, cluster_id: int, hours: int) -> None:
     from rackstream.features.income import reader, tables
     from rackstream.kit.cli.json_output import plain
 
-    at, oracle = await reader.newest_block(run.platform), run.platform.oracle
+    at = await reader.newest_block(run.platform)
+    oracle = run.platform.oracle
     page = await cluster_page(at, cluster_id)
     final = await reader.final_hours(run.platform, cluster_id, hours)
     age = await oracle.age_seconds(cluster_id, block=NEXT_BLOCK)

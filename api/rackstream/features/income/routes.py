@@ -49,7 +49,8 @@ routes: Final = Routes(Path(__file__).parent, "portfolios")
 async def get_payee(request: Request, address: str, clusters: str, payee: str) -> Response:
     """The transaction that sets the address to which an account's claims in a cluster are paid."""
     platform = site_of(request).platform
-    owner, to = parse_address(address, "address"), parse_address(payee.strip(), "payee")
+    owner = parse_address(address, "address")
+    to = parse_address(payee.strip(), "payee")
     return await next_step(
         request, await plan_payee(platform, owner, parse_clusters(clusters)[0], to)
     )
@@ -127,7 +128,8 @@ async def get_payments(
 ) -> PaymentsAnswer:
     """Lists payments, newest first. A payment that arrives while you page does not shift the
     pages."""
-    owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
+    owner = parse_address(address, "address")
+    queries = index_for_api(site_of(request))
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
     found = await queries.payments(owner, before=before, limit=limit + 1, sales=sales)
@@ -152,7 +154,8 @@ async def get_income(
     last: Annotated[date | None, Query(description="The last day to list. Default: today.")] = None,
 ) -> IncomeAnswer:
     """Days are in UTC. Today's income is counted up to the block that the response names."""
-    owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
+    owner = parse_address(address, "address")
+    queries = index_for_api(site_of(request))
     position = await queries.position()
     _check_day(last, position.time)
     found = await queries.account_days(owner, days, last, until=position)

@@ -156,7 +156,8 @@ class IncomeAnswer(Model):
 def waterfall_answer(
     block: Block, reading: ClusterReading, tranches: Iterable[TrancheState]
 ) -> WaterfallAnswer:
-    income, spec = reading.income, reading.spec
+    income = reading.income
+    spec = reading.spec
     return WaterfallAnswer(
         block=block,
         cluster_id=reading.id,
@@ -197,7 +198,8 @@ def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
 
 
 def _holding(row: HoldingRow) -> PortfolioShare:
-    account, share = row.account, row.share
+    account = row.account
+    share = row.share
     return PortfolioShare.from_record(
         share,
         account,

@@ -65,14 +65,16 @@ class PayerReader:
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
     ) -> None:
-        self._platform, self._finds_payers = platform, finds_payers
+        self._platform = platform
+        self._finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
         self._recent: dict[int, tuple[float, BlockReader]] = {}
         self._history: dict[ClusterId, ClusterHistory] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
         """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
-        known, now = reading.known(cluster_id), time.monotonic()
+        known = reading.known(cluster_id)
+        now = time.monotonic()
         self._recent = {key: kept for key, kept in self._recent.items() if kept[0] > now}
         _, recent = self._recent.setdefault(known, (now + self._max_age_seconds, reading))
         return await self._read(recent, known)
@@ -84,8 +86,10 @@ class PayerReader:
 
     @cached(READINGS_KEPT)
     async def _read(self, reading: BlockReader, cluster_id: ClusterId) -> Payers:
-        platform, block = self._platform, reading.block
-        at, now = block.number, epoch_at(block.time)
+        platform = self._platform
+        block = reading.block
+        at = block.number
+        now = epoch_at(block.time)
         if cluster_id not in self._history:
             self._history[cluster_id] = ClusterHistory(platform, cluster_id)
         history = self._history[cluster_id]
@@ -109,7 +113,14 @@ class PayerReader:
         hours = await CrossChecks(platform).metered(cluster_id, measured, at)
         days = income_days(first, now, hours, unrelated_payments(payments, relations, officers))
         related = frozenset(officers).union(relation.account for relation in relations)
-        return Payers(reading, income, days, measured, offices, related)
+        return Payers(
+            reading=reading,
+            income=income,
+            days=days,
+            measured=measured,
+            offices=offices,
+            related=related,
+        )
 
     @cached()
     async def issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
@@ -143,7 +154,8 @@ class ClusterHistory:
     ) -> None:
         self._kept_days = kept_days
         self._client = platform.client
-        related, start = platform.get(RelatedParties), platform.block_of("RelatedParties")
+        related = platform.get(RelatedParties)
+        start = platform.block_of("RelatedParties")
         self.relations = FollowedEvents(related, RELATION_EVENTS, start, [word(cluster_id)])
         self.grants = FollowedEvents(
             platform.authority,

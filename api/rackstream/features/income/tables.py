@@ -32,8 +32,10 @@ def clusters_table(
     table = table_of("Clusters", "id", "share", "GPUs", "status")
     numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "return\na year")
     for page, marks, prices in rows:
-        cluster, share = page.reading, page.reading.share
-        spec, meters = cluster.spec, cluster.reports.meters
+        cluster = page.reading
+        share = page.reading.share
+        spec = cluster.spec
+        meters = cluster.reports.meters
         table.add_row(
             str(cluster.id),
             f"{_text(share.name)}\n[dim]{_text(share.symbol)}[/dim]" if share else "–",
@@ -54,10 +56,13 @@ def clusters_table(
 
 
 def facts_table(page: ClusterPage, prices: tuple[str, str], now: int) -> Table:
-    cluster, share, spec = page.reading, page.reading.share, page.reading.spec
+    cluster = page.reading
+    share = page.reading.share
+    spec = page.reading.spec
     name = _text(share.name) if share else "no share yet"
     pue = f"{spec.pue_bps // 10_000}.{spec.pue_bps % 10_000:04d}"
-    issued, authorised = share.supply if share else 0, cluster.registered.authorised_shares
+    issued = share.supply if share else 0
+    authorised = cluster.registered.authorised_shares
     table = table_of(f"Cluster {cluster.id}: {name}", "property", "value")
     for row in (
         ("status", cluster.registered.status.name.capitalize()),
@@ -101,7 +106,8 @@ def portfolio_table(page: PortfolioPage, now: int) -> Table:
     numbers(table, "shares", "of supply", "earned", "claimed", "claimable", "a day")
     amounts = []
     for row in page.rows:
-        unclaimed, claimed = grown(row.claimable, now), row.account.claimed_usd6
+        unclaimed = grown(row.claimable, now)
+        claimed = row.account.claimed_usd6
         ready = 0 if row.is_frozen else unclaimed.usd6
         amounts.append((claimed + unclaimed.usd6, claimed, ready, unclaimed.a_day))
         table.add_row(
@@ -150,7 +156,8 @@ def hours_table(hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Tab
             _kwh(hour.energy_wh),
         )
     if not has_billing:
-        table.caption, table.caption_justify = BILLING_UNKNOWN, "left"
+        table.caption = BILLING_UNKNOWN
+        table.caption_justify = "left"
     return table
 
 
@@ -171,18 +178,19 @@ def quality_table(cluster_id: int, hours: Sequence[AuditedHour]) -> Table:
     )
     measured = [hour for hour in hours if hour.busy_gpu_seconds is not None]
     total = AuditedHour(
-        Epoch(0),
-        sum(hour.busy_gpu_seconds or 0 for hour in measured),
-        sum(hour.billable_gpu_seconds or 0 for hour in measured),
-        sum(hour.paid_usd6 for hour in hours),
-        sum(hour.related_usd6 for hour in hours),
-        sum(hour.unknown_usd6 for hour in hours),
+        epoch=Epoch(0),
+        busy_gpu_seconds=sum(hour.busy_gpu_seconds or 0 for hour in measured),
+        billable_gpu_seconds=sum(hour.billable_gpu_seconds or 0 for hour in measured),
+        paid_usd6=sum(hour.paid_usd6 for hour in hours),
+        related_usd6=sum(hour.related_usd6 for hour in hours),
+        unknown_usd6=sum(hour.unknown_usd6 for hour in hours),
     )
     has_billing = is_billing_known(
         total.busy_gpu_seconds or 0, total.billable_gpu_seconds or 0, total.paid_usd6
     )
     if not has_billing:
-        shown.caption, shown.caption_justify = BILLING_UNKNOWN, "left"
+        shown.caption = BILLING_UNKNOWN
+        shown.caption_justify = "left"
     for hour in hours:
         cells = _quality_cells(hour, has_billing)
         shown.add_row(utc(epoch_start(hour.epoch)), str(hour.epoch), *cells)

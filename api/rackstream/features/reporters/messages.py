@@ -85,7 +85,8 @@ def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | No
 
 
 def describe_case(case: Case) -> Iterator[str]:
-    subject, dispute = f"cluster {case.cluster_id}, epoch {case.epoch}", case.dispute
+    subject = f"cluster {case.cluster_id}, epoch {case.epoch}"
+    dispute = case.dispute
     if dispute is None:
         state = "no figures are pending: not posted yet, or already final"
         if case.pending and case.final_at:

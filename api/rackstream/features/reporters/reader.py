@@ -135,27 +135,28 @@ async def read_operator(platform: Platform, address: Address) -> Operator:
     registry = platform.contract("ReporterRegistry")
     entry = await registry.read("reporter", address)
     return Operator(
-        address,
-        None if entry.signer == ZERO_ADDRESS else entry.signer,
-        entry.bondUsd6,
-        address in await registry.read("operators"),
-        None if entry.nextSigner == ZERO_ADDRESS else entry.nextSigner,
-        entry.nextSignerAt or None,
-        entry.exitAt or None,
+        address=address,
+        key=None if entry.signer == ZERO_ADDRESS else entry.signer,
+        bond_usd6=entry.bondUsd6,
+        is_member=address in await registry.read("operators"),
+        next_key=None if entry.nextSigner == ZERO_ADDRESS else entry.nextSigner,
+        next_key_at=entry.nextSignerAt or None,
+        exit_at=entry.exitAt or None,
     )
 
 
 async def read_set(platform: Platform) -> ReporterSet:
-    registry, oracle = platform.contract("ReporterRegistry"), platform.oracle
+    registry = platform.contract("ReporterRegistry")
+    oracle = platform.oracle
     scheduled, due_at = await registry.read("scheduledSet")
     members = await registry.read("operators")
     return ReporterSet(
-        await oracle.reporter_set_id(),
-        await oracle.quorum() if members else 0,
-        [await read_operator(platform, address) for address in members],
-        [await read_operator(platform, address) for address in scheduled],
-        due_at or None,
-        await oracle.dispute_window_seconds(),
+        set_id=await oracle.reporter_set_id(),
+        quorum=await oracle.quorum() if members else 0,
+        members=[await read_operator(platform, address) for address in members],
+        scheduled=[await read_operator(platform, address) for address in scheduled],
+        scheduled_at=due_at or None,
+        dispute_window_seconds=await oracle.dispute_window_seconds(),
     )
 
 
@@ -174,14 +175,14 @@ async def read_dispute(platform: Platform, cluster_id: int, epoch: int) -> Dispu
     if state is DisputeState.NONE:
         return None
     return Dispute(
-        state,
-        found.challenger,
-        await disputes.read("CHALLENGE_BOND_USD6") if found.bonded else 0,
-        found.deadlineAt,
-        state is not DisputeState.SETTLED and await platform.now() >= found.deadlineAt,
-        found.blamed,
-        Digest(found.root),
-        ClusterFigures.unpack(found.figures),
+        state=state,
+        challenger=found.challenger,
+        bond_usd6=await disputes.read("CHALLENGE_BOND_USD6") if found.bonded else 0,
+        deadline_at=found.deadlineAt,
+        is_overdue=state is not DisputeState.SETTLED and await platform.now() >= found.deadlineAt,
+        is_blamed=found.blamed,
+        root=Digest(found.root),
+        posted=ClusterFigures.unpack(found.figures),
     )
 
 
@@ -201,7 +202,9 @@ async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
         )
         return [event async for event in found if event.fields["epoch"] == epoch][::-1]
 
-    statement, settlement, penalties = None, None, []
+    statement = None
+    settlement = None
+    penalties = []
     disputes = platform.contract("Disputes")
     for event in await events(disputes, "Challenged", "DisputeSettled", "SignerPenalised"):
         fields = event.fields
@@ -212,4 +215,13 @@ async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
         else:
             counted = (await events(platform.oracle, "FiguresSettled"))[-1].fields["figures"]
             settlement = Settlement(ClusterFigures.unpack(counted), fields["byArbiter"])
-    return Case(cluster_id, epoch, None, None, dispute, statement, settlement, tuple(penalties))
+    return Case(
+        cluster_id=cluster_id,
+        epoch=epoch,
+        pending=None,
+        final_at=None,
+        dispute=dispute,
+        statement=statement,
+        settlement=settlement,
+        penalties=tuple(penalties),
+    )

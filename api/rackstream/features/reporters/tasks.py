@@ -12,7 +12,8 @@ MAX_EPOCHS: Final = 48
 
 class FinalizeTasks(TaskFinder):
     async def due(self) -> list[Task]:
-        oracle, tasks = self.platform.oracle, []
+        oracle = self.platform.oracle
+        tasks = []
         for cluster_id in await self.context.clusters():
             if await oracle.finalizable(cluster_id, MAX_EPOCHS):
                 epoch = await oracle.resolved_epoch(cluster_id)

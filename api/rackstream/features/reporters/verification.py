@@ -77,11 +77,13 @@ async def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
     """
     path = f"/v1/clusters/{cluster_id}/gpus"
     records: list[GpuRecord] = []
-    page, pages = 0, 1
+    page = 0
+    pages = 1
     while page < pages:
         answer = await _answer(url, path, {"root": "0x" + root.hex(), "page": page})
         records += GpuSet.from_json(answer)
-        page, pages = page + 1, parse_uint(answer.get("pages", 1), "pages", 2**MAX_DEPTH)
+        page = page + 1
+        pages = parse_uint(answer.get("pages", 1), "pages", 2**MAX_DEPTH)
     gpus = GpuSet(ClusterId(cluster_id), records)
     if gpus.root != root:
         raise InvalidInput(
@@ -128,7 +130,8 @@ def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> N
 async def verify(platform: Platform, report: Mapping[str, Any]) -> list[Check]:
     """Check a reporter's answer against the chain. Raises InvalidInput if a field is malformed."""
     bound = binding(report)
-    root, epoch = bound.root, bound.epoch
+    root = bound.root
+    epoch = bound.epoch
     set_id = parse_uint(report.get("reporterSetId"), "reporterSetId", UINT32_MAX)
     packed = parse_uint(report.get("packedFigures"), "packedFigures", UINT256_MAX)
     record = await platform.oracle.report(root)

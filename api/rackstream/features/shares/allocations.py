@@ -59,7 +59,8 @@ def read_allocations(
             cells.append((row, amount))
     allocations: dict[Address, int] = {}
     amounts = parse_amounts(cells, "shares", rows.separator, layout)
-    listed, at_totals = 0, {0}
+    listed = 0
+    at_totals = {0}
     for (row, _), holder, units in zip(cells, wallets, amounts, strict=True):
         if holder is None:
             if listed - units not in at_totals:

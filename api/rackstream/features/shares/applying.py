@@ -47,7 +47,8 @@ async def apply(
 
         challenge = await ask("challenge", kind=kind, wallet=signer.address, origin=origin)
         # The server chooses the text to sign, so check that it is not a sign-in for another site.
-        text, expected = str(challenge.get("message")), f"{host} wants you to sign in"
+        text = str(challenge.get("message"))
+        expected = f"{host} wants you to sign in"
         if not text.removeprefix(f"{scheme}://").startswith(expected):
             raise Malformed("the message to sign", text, f"a sign-in for {host}")
         signature = to_hex(Account.sign_message(encode_defunct(text=text), signer.key).signature)

@@ -47,7 +47,8 @@ async def admit(
     sign: Callable[[Mapping[str, Any]], Signature],
 ) -> Plan:
     """Plan to admit a wallet. The provider's `sign` is called only if all other checks pass."""
-    identity, struct = platform.identity, attestation_struct(attestation)
+    identity = platform.identity
+    struct = attestation_struct(attestation)
     if await identity.attestation_of(attestation.wallet) == attestation:
         return Plan(note=f"{attestation.wallet} already has this attestation")
     text = f"Admit {attestation.wallet} as an investor."
@@ -170,7 +171,8 @@ async def set_limits(
     Changes that are already scheduled are kept, but their notice period may restart. The reason is
     that the contract stores only one pending set of limits, and one pending set of countries.
     """
-    identity, share = platform.identity, await platform.share(cluster_id)
+    identity = platform.identity
+    share = await platform.share(cluster_id)
     rules = await reader.read_rules(platform, cluster_id)
     base = rules.scheduled_limits or rules.limits
     steps = []
@@ -239,7 +241,8 @@ async def pledge(
     else:
         steps = [share.step("encumberUntil", taker, amount, until, text=text)]
     held = await share.encumbrance_of(owner, taker)
-    ends_at, done_before = until or NEVER, None
+    ends_at = until or NEVER
+    done_before = None
     if held.amount and held.expires_at > await platform.now():
         # An owner has one pledge to each taker. Adding to it never makes it end earlier.
         ends_at = max(held.expires_at, until or 0)
@@ -364,7 +367,8 @@ async def act_on_order(
 
 async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
     """Return a step that confirms the freeze, if it would expire before the order is due."""
-    enforcement, arguments = platform.contract("Enforcement"), (order.cluster_id, order.owner)
+    enforcement = platform.contract("Enforcement")
+    arguments = (order.cluster_id, order.owner)
     held = await enforcement.read("freezeOf", *arguments)
     is_expiring = held.confirmedAmount < order.amount <= held.amount
     if not is_expiring or held.expiresAt > order.executable_at:

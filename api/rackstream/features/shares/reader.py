@@ -61,7 +61,14 @@ async def new_attestation(
     revoked_at = await platform.identity.read("investorRevokedAt", investor_id)
     newest = await platform.client.block()
     issued_at = max(newest.time, revoked_at + 1, known.issued_at + 1 if known else 0)
-    return Attestation(wallet, investor_id, country, investor_class, issued_at, issued_at + seconds)
+    return Attestation(
+        wallet=wallet,
+        investor_id=investor_id,
+        country=country,
+        investor_class=investor_class,
+        issued_at=issued_at,
+        expires_at=issued_at + seconds,
+    )
 
 
 async def is_admitted(platform: Platform, wanted: Attestation) -> bool:
@@ -105,19 +112,22 @@ async def transfer_refusal(
 
 
 async def read_rules(platform: Platform, cluster_id: int) -> Rules:
-    identity, share = platform.identity, (await platform.share(cluster_id)).address
+    identity = platform.identity
+    share = (await platform.share(cluster_id)).address
     limits = record_of(HoldingLimits, await identity.read("limitsOf", share))
     scheduled, limits_at = await identity.read("scheduledLimits", share)
     countries, countries_at = await identity.read("scheduledCountries", share)
     return Rules(
-        cluster_id,
-        await identity.read("holdersOf", share),
-        limits,
-        await _excluded_countries(platform, share) if limits.excludes_countries else (),
-        record_of(HoldingLimits, scheduled) if limits_at else None,
-        limits_at or None,
-        tuple(countries),
-        countries_at or None,
+        cluster_id=cluster_id,
+        holders=await identity.read("holdersOf", share),
+        limits=limits,
+        excluded_countries=await _excluded_countries(platform, share)
+        if limits.excludes_countries
+        else (),
+        scheduled_limits=record_of(HoldingLimits, scheduled) if limits_at else None,
+        limits_at=limits_at or None,
+        scheduled_countries=tuple(countries),
+        countries_at=countries_at or None,
     )
 
 
@@ -144,7 +154,16 @@ async def read_pledges(platform: Platform, owner: Address) -> list[Pledge]:
             held = await share.encumbrance_of(owner, taker)
             expires_at = None if held.expires_at == NEVER else held.expires_at
             payee = held.payee if held.assigned else None
-            pledges.append(Pledge(cluster_id, taker, held.amount, held.assigned, expires_at, payee))
+            pledges.append(
+                Pledge(
+                    cluster_id=cluster_id,
+                    taker=taker,
+                    amount=held.amount,
+                    assigned=held.assigned,
+                    expires_at=expires_at,
+                    payee=payee,
+                )
+            )
     return pledges
 
 

@@ -47,7 +47,8 @@ async def get_holders(
     request: Request, cluster_id: ClusterIdPath, after: CursorQuery = None, limit: LimitQuery = 50
 ) -> HoldersAnswer:
     """Returns the holders, largest first. Later pages use the same block as the first page."""
-    queries, reader = index_for_api(site_of(request)), site_of(request).get(ChainReader)
+    queries = index_for_api(site_of(request))
+    reader = site_of(request).get(ChainReader)
     known = (await reader.latest()).known(cluster_id)
     place = None if after is None else HolderPlace.parse(after)
     position = await queries.position()

@@ -145,7 +145,8 @@ async def check_income(config: Config, platform: Platform) -> list[Finding]:
     if config.listed is None:
         return []
     try:
-        notices, cluster_id = NoticeReader(platform), config.gpus.cluster_id
+        notices = NoticeReader(platform)
+        cluster_id = config.gpus.cluster_id
         payers = await notices.payers.read(await newest_block(platform), cluster_id)
         check = await notices.income.check(payers, cluster_id)
     except (RackstreamError, OSError) as error:
@@ -161,7 +162,8 @@ async def _gas_account(config: Config, platform: Platform) -> list[Finding]:
     if not (cap := config.weekly_cap_wei):
         return [noted("gas", f"is not refilled: add [gas] with a weeklyCap to {config.path.name}")]
     account = address_in(keystore_of(config.keys, "gas"))
-    held, used = await client.balance_of(account), await gas.refilled_wei(config, client)
+    held = await client.balance_of(account)
+    used = await gas.refilled_wei(config, client)
     text = f"{account} has {coins(held)} coins; {coins(used)} of {coins(cap)} refilled this week"
     if held < cap // gas.PORTIONS:
         return [bad("gas", text, "send it coins, or `rackstream apply`")]

@@ -34,7 +34,8 @@ def split_bar(parts: Mapping[str, int], text: str) -> str:
 
 def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text: str) -> str:
     """Draw a progress bar with marks at `minimum` and `maximum`. `names` has their two labels."""
-    at, (first, last) = _percent(minimum, maximum), map(escape, names)
+    at = _percent(minimum, maximum)
+    first, last = map(escape, names)
     # Near either end, the minimum's label would leave the chart or overlap the maximum's.
     side = "first" if 4 * minimum < maximum else "last"
     is_apart = 3 * minimum < 2 * maximum
@@ -56,12 +57,14 @@ def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text:
 
 def flow(parts: Mapping[str, int]) -> str:
     """Draw a Sankey diagram: one payment on the left splits into one band for each part."""
-    height, scale = _LANE * len(parts), _THICKEST / (max(parts.values()) or 1)
+    height = _LANE * len(parts)
+    scale = _THICKEST / (max(parts.values()) or 1)
     start = height - (_LANE - _THICKEST) / 2 - sum(parts.values()) * scale
     paths = ""
     for number, (name, value) in enumerate(parts.items()):
         thick = max(1.5, value * scale) if value else 0.0
-        end, turn = _LANE * (number + 0.5) - thick / 2, 26 + 12 * number
+        end = _LANE * (number + 0.5) - thick / 2
+        turn = 26 + 12 * number
         paths += (
             f'<path class="{name}" d="M0 {start:.2f}C{turn} {start:.2f} {turn} {end:.2f} 100'
             f" {end:.2f}v{thick:.2f}C{turn} {end + thick:.2f} {turn} {start + thick:.2f} 0"
@@ -99,7 +102,8 @@ def steps(
     defaults to round numbers from zero. The function `words` formats these values.
     """
     lines = lines or _round_values(max(value or 0 for value in values))
-    modifier, paths = "" if is_past else " later", ""
+    modifier = "" if is_past else " later"
+    paths = ""
     known = [(slot, value) for slot, value in enumerate(values) if value is not None]
     # Group the points between gaps: within a run, slot minus index is constant.
     for _, run in groupby(enumerate(known), lambda point: point[1][0] - point[0]):
@@ -125,12 +129,15 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
     still in progress.
     """
     lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
-    height, whole, body = 150, lines[-1], ""
+    height = 150
+    whole = lines[-1]
+    body = ""
     whole_width = 100 * len(columns)
     width = _percent(76, whole_width)
     for slot, column in enumerate(columns):
         is_open = " open" if slot == len(columns) - 1 else ""
-        left, top = _percent(100 * slot + 12, whole_width), float(height)
+        left = _percent(100 * slot + 12, whole_width)
+        top = float(height)
         for name, part in reversed(list(column.items())):
             if part > 0:
                 tall = height * part / whole
@@ -146,7 +153,9 @@ def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
     """Draw one curve per scenario: the total money returned after each month, in 10⁻⁶ dollars. A
     horizontal line marks the amount invested."""
     lines = _round_values(max(stake_usd6, *(totals[-1] for totals in cases)))
-    height, months, paths = 200, len(cases[0]), ""
+    height = 200
+    months = len(cases[0])
+    paths = ""
     for number, totals in enumerate(cases, 1):
         points = (f"L{n} {_level(usd6, lines, height):.2f}" for n, usd6 in enumerate(totals, 1))
         paths += f'<path class="line case{number}" d="M0 {height}{"".join(points)}"/>'
@@ -169,7 +178,9 @@ def strips(
     the warning colour.
     """
     paths: dict[str, str] = defaultdict(str)
-    names, top, slots = "", 0, max(map(len, rows.values()))
+    names = ""
+    top = 0
+    slots = max(map(len, rows.values()))
     # The gaps between cells are equally wide, however few there are.
     size = max(480 // slots, 20) - 1
     for number, (name, cells) in enumerate(rows.items()):

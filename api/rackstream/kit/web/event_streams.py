@@ -111,7 +111,8 @@ class EventStreams(Generic[_Reading]):
         sent_at = clock.time()
         while True:
             if state.digest != known:
-                known, sent_at = state.digest, clock.time()
+                known = state.digest
+                sent_at = clock.time()
                 data = state.answer.model_dump_json(by_alias=True)
                 yield f"id: {reading.block.number}-{known}\ndata: {data}\n\n"
             elif clock.time() - sent_at >= HEARTBEAT_SECONDS:

@@ -79,7 +79,8 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
-    site, step = site_of(request), plan.steps[0]
+    site = site_of(request)
+    step = plan.steps[0]
     notices = []
     if plan.invests_in:
         buyer = parse_address(request.path_params["address"], "address")
@@ -116,10 +117,12 @@ async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, object]:
     It is `needsSignIn` if the visitor must first prove that the wallet is theirs. Otherwise a
     stranger could use up the wallet's budget.
     """
-    site, query = site_of(request), request.query_params
+    site = site_of(request)
+    query = request.query_params
     if "signer" not in query:
         return {}
-    signer, client = parse_address(query["signer"], "signer"), site.platform.client
+    signer = parse_address(query["signer"], "signer")
+    client = site.platform.client
     # Later steps cannot be estimated, because they depend on the first.
     gas = STEP_GAS * len(steps)
     with suppress(ChainError):
@@ -146,7 +149,8 @@ async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str 
     held = await platform.client.balance_of(wallet)
     if held >= fee_wei:
         return None
-    coin, network = coin_of(platform.chain_id), network_name(platform.chain_id)
+    coin = coin_of(platform.chain_id)
+    network = network_name(platform.chain_id)
     return (
         f"The network fee is about {coins(fee_wei)} {coin}, and your wallet has {coins(held)}. Send"
         f" it at least {coins(2 * fee_wei - held)} {coin} on {network}."

@@ -12,7 +12,7 @@ from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
 from rackstream.features.clusters.governance import governance_of
 from rackstream.formatting import SECONDS_A_DAY, utc
-from rackstream.types import Address
+from rackstream.types import Address, Epoch
 
 OLD_MARGIN_SECONDS: Final = 11 * SECONDS_A_DAY
 """The longest time by which a dispute can delay an acceptance test. Since release 0.4.0, the
@@ -55,7 +55,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is None:
         return None
-    ends_at = epoch_end(await vehicle.read("testEndsWith"))
+    ends_at = epoch_end(Epoch(await vehicle.read("testEndsWith")))
     deliver_by = (await platform.contract(OFFERING).read("termsOf", cluster_id)).deliverBy
     if await governance_of(vehicle):
         # Going live added this margin. The test must end before it, but can be evaluated in it.

@@ -78,7 +78,8 @@ async def find_claims(
     due: dict[ClusterId, int] = {}
     refusals: dict[ClusterId, ContractReverted] = {}
     while waiting and (room := (limit or len(earned)) - len(due)):
-        tried, waiting = waiting[:room], waiting[room:]
+        tried = waiting[:room]
+        waiting = waiting[room:]
         answers = await map_concurrently(simulate, tried, _PARALLEL_CLAIMS)
         for cluster_id, answer in zip(tried, answers, strict=True):
             if isinstance(answer, int):

@@ -74,7 +74,8 @@ async def plan_import(
     """
     if not due:
         return Plan(note="nothing sent: the statement has no new line")
-    waterfall, total = platform.waterfall, sum(due.values())
+    waterfall = platform.waterfall
+    total = sum(due.values())
     terms = [
         f"{counted(len(due), 'line')} for {price(total)} go to cluster {cluster_id} from your"
         " account, and cannot be taken back.",
@@ -122,6 +123,7 @@ async def _size_warnings(platform: Platform, cluster_id: int, due: dict[Line, in
 
 async def _same_approval(platform: Platform, sender: Address) -> Step:
     """Plan an approval that leaves the waterfall's allowance as it is."""
-    coin, waterfall = platform.stablecoin, platform.waterfall.address
+    coin = platform.stablecoin
+    waterfall = platform.waterfall.address
     allowance = await coin.read("allowance", sender, waterfall)
     return coin.step("approve", waterfall, allowance, text="Confirm the Waterfall's allowance.")

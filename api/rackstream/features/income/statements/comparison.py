@@ -200,7 +200,8 @@ def _renamed(
 
 
 def _spellings(text: str) -> list[str]:
-    composed, decomposed = normalize("NFC", text), normalize("NFD", text)
+    composed = normalize("NFC", text)
+    decomposed = normalize("NFD", text)
     return [text, text.upper(), text.lower(), text.title(), composed, decomposed]
 
 

@@ -201,10 +201,12 @@ def _kind(
     for text in short:
         if verdicts.get(text.casefold()) is False or _BALANCE.fullmatch(words(text)):
             return Kind.OTHER, f"rows with {shown(text)}"
-    kind, reason = Kind.INCOME, ""
+    kind = Kind.INCOME
+    reason = ""
     for key, table in (("kind", form), ("direction", ANY_TABLE)):
         if kind is Kind.INCOME and cells[key] and not verdicts.get(cells[key].casefold()):
-            kind, reason = table.kind_of(cells[key]), f"{key} {shown(cells[key])}"
+            kind = table.kind_of(cells[key])
+            reason = f"{key} {shown(cells[key])}"
     status = cells["status"]
     is_paid = (
         not status or verdicts.get(status.casefold()) or re.fullmatch(form.paid, words(status))
@@ -238,7 +240,8 @@ def _check_unread(
     for name, text in cells.items():
         if not text or len(text) > _WORD_CHARS or verdicts.get(text.casefold()):
             continue
-        column, said = words(name), words(text)
+        column = words(name)
+        said = words(text)
         is_foreign = not has_currency and _OTHER_CURRENCY.fullmatch(text)
         if is_foreign and not re.search("original|presentment|customer|local|name", column):
             raise undecided(f"column {shown(name)}:", text, row, "may be the amount’s currency")

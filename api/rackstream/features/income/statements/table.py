@@ -93,7 +93,8 @@ class TableReader:
     def _is_used(self, key: str) -> bool:
         """Whether a column affects the result. A column of unpaid balances, fees or tax is ignored
         if the amount column is already net of it."""
-        rows, amount = self._rows, self._rows.place("amount")
+        rows = self._rows
+        amount = self._rows.place("amount")
         if key == "debit":
             is_credit = amount.is_named(CREDITS.split("|"))
             return is_credit or key in rows.layout.columns
@@ -215,7 +216,8 @@ class TableReader:
         for entry in found:
             if entry.kind is Kind.TOTAL:
                 continue
-            label, usd6 = entry.total_label, amounts.get(entry.row, 0)
+            label = entry.total_label
+            usd6 = amounts.get(entry.row, 0)
             if (
                 label
                 and entry.kind is Kind.INCOME
@@ -281,7 +283,8 @@ class TableReader:
         self, income: Sequence[Entry], amounts: Mapping[int, int], today: int
     ) -> list[Line]:
         """Convert the rows that are income into income lines, one line for each reference."""
-        left_out, periods = self.summary.left_out, self._periods(income, today)
+        left_out = self.summary.left_out
+        periods = self._periods(income, today)
         parts = {key: self._amounts(key, income) for key in ("paid", "open", "tax", *_DEDUCTIONS)}
         lines: dict[str, Line] = {}
         seen: dict[tuple[str, range, int], Entry] = {}
@@ -375,7 +378,8 @@ class TableReader:
         day_of = {cell: (day - EPOCH).days for cell, day in zip(dated, days, strict=True)}
         periods = {}
         for entry in income:
-            row, cells = entry.row, entry.cells
+            row = entry.row
+            cells = entry.cells
             last = day_of[row, cells["until"] or cells["date"]]
             first = day_of[row, cells["from"]] if cells["from"] else last - self._choices.days + 1
             if not 0 <= first <= last < MAX_DAY:
@@ -402,7 +406,8 @@ class TableReader:
         changes = [entry for entry in found if entry.kind in (Kind.ADJUSTMENT, Kind.OUTGOING)]
         seen = set()
         for entry in sorted(changes, key=lambda entry: not entry.is_negative):
-            cells, usd6 = entry.cells, amounts.get(entry.row, 0)
+            cells = entry.cells
+            usd6 = amounts.get(entry.row, 0)
             is_out = entry.sign < 0
             line = named.get(_spelled(cells["origin"] or cells["reference"]))
             if (key := (cells["reference"], cells["date"], cells["kind"], usd6)) in seen and cells[

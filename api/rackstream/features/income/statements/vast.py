@@ -29,7 +29,8 @@ def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[
     """Read the earnings of the machines whose ids are in `own`. If `own` is empty, the file must
     have only one machine. Raises TableRefused."""
     by_day, by_machine = _sums(text)
-    found, summary = _lines(by_day, by_machine, own), Summary("Vast.ai’s earnings")
+    found = _lines(by_day, by_machine, own)
+    summary = Summary("Vast.ai’s earnings")
     others = sum(usd6 for machine, usd6 in by_machine.items() if own and machine not in own)
     summary.left_out["other machines"] = max(others, 0)
     lines = []
@@ -51,7 +52,8 @@ def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[
 
 def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
     """Parse Vast.ai's JSON. Returns the total earnings by day, and those by machine."""
-    parts, size = [], 0
+    parts = []
+    size = 0
     for part in text:
         if (size := size + len(part)) > _MAX_CHARS:
             raise TableRefused(f"more than {_MAX_CHARS:,} characters: save fewer days")
@@ -75,7 +77,8 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
     machines, even if it was exported with `--machine_id`.
     """
     totals = sum(by_day.values()), sum(by_machine.values())
-    unlisted, slack = totals[0] - totals[1], CENT * (len(by_day) + len(by_machine))
+    unlisted = totals[0] - totals[1]
+    slack = CENT * (len(by_day) + len(by_machine))
     single_days = f"Save one file for each day: {_COMMAND}"
     if unlisted < -slack or (unlisted > slack and len(by_day) > 1):
         raise TableRefused(

@@ -78,7 +78,8 @@ async def refute_by_energy(
     """
     root = await posted_reports.root_of(platform, cluster_id, epoch)
     report = await verification.fetch(url, cluster_id, epoch, gpu)
-    bound, samples = verification.binding(report), verification.samples(report)
+    bound = verification.binding(report)
+    samples = verification.samples(report)
     if len(samples) < 2:
         raise NotFound(
             f"GPU {gpu} has {len(samples)} samples in epoch {epoch}, the proof needs 2",
@@ -223,7 +224,8 @@ async def penalise(platform: Platform, sender: Address, cluster_id: int, epoch: 
     index = [word >> 160 for word in call.figures].index(cluster_id)
     paid = {penalty.signer for penalty in (await read_case(platform, cluster_id, epoch)).penalties}
     signers = await posted_reports.signers(platform, call)
-    disputes, steps = platform.contract("Disputes"), []
+    disputes = platform.contract("Disputes")
+    steps = []
     for signer, report in zip(signers, posted_reports.signed_reports(call), strict=True):
         if signer not in paid:
             text = f"Collect the penalty from the reporter {signer}."

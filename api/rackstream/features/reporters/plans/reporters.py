@@ -33,7 +33,8 @@ async def change_key(
     platform: Platform, operator: Address, key: Address, possession: bytes
 ) -> Plan:
     """Plan to replace a reporter's key. For a member of a reporter set, the change is delayed."""
-    registry, entry = platform.contract("ReporterRegistry"), await read_operator(platform, operator)
+    registry = platform.contract("ReporterRegistry")
+    entry = await read_operator(platform, operator)
     if key == (entry.next_key or entry.key):
         return Plan(note=f"The key {key} is already registered.")
     delay = duration(await registry.read("CHANGE_DELAY_SECONDS"))
@@ -45,7 +46,8 @@ async def change_key(
 
 
 async def add_bond(platform: Platform, operator: Address, usd6: int) -> Plan:
-    registry, done_before = platform.contract("ReporterRegistry"), None
+    registry = platform.contract("ReporterRegistry")
+    done_before = None
     async for event in registry.newest_first(
         ["BondAdded", "ReporterRegistered", "Penalised", "EquivocationProved"],
         from_block=platform.block_of("ReporterRegistry"),

@@ -78,7 +78,8 @@ async def apply(run: Run, test_dollars: bool) -> None:
         run.say(f"{run.address} is admitted.", state="done")
     else:
         application = await applying.apply(page, run.signer, "admission")
-        state, code = application.get("state"), application.get("code")
+        state = application.get("state")
+        code = application.get("code")
         check = application.get("checkUrl")
         step = (
             f"Have your identity checked at {check}" if check else "Give the KYC provider its code."

@@ -59,7 +59,8 @@ async def create(
 
     if (assign is None) != (payee is None):
         raise click.UsageError("--assign and --payee need each other")
-    platform, owner = run.platform, run.address
+    platform = run.platform
+    owner = run.address
     assignment = None if assign is None or payee is None else (assign, payee)
     plan = await plans.pledge(
         platform, owner, cluster_id, taker, amount, until=until, assignment=assignment
