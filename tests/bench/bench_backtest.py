@@ -1,7 +1,7 @@
 """A month's backtest against a real Prometheus, beside fetching and parsing the same answers.
 
 Each run has a process of its own, so that its memory can be measured. Its CPU time includes
-Prometheus's.
+Prometheus's. Its peak memory is an upper bound, since it starts at that of the parent.
 """
 
 import re

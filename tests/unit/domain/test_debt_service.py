@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.debt_service import (
     PERIOD_SECONDS,
     DebtService,
     coverage_down,
     hardware_value_down,
+    interest_up,
     loan_to_value_up,
 )
 
@@ -54,3 +56,32 @@ def test_hardware_value_down__half_accepted_and_a_fifth_of_its_life_old__is_two_
     )
 
     assert value == 400 * USD
+
+
+@pytest.mark.parametrize("service", [LINEAR, BULLET])
+def test_cure_up__paid__ends_the_default_for_a_day_and_a_dollar_less_does_not(service):
+    debt = 1_100 * USD
+    now = START + 75 * DAY
+    grace = 10 * DAY
+
+    def late_tomorrow(paid):
+        left = debt - paid
+        return service.late_seconds(left + interest_up(left, service.rate_bps, DAY), now + DAY)
+
+    cure = service.cure_up(debt, now, grace, DAY)
+
+    assert late_tomorrow(cure) <= grace < late_tomorrow(cure - USD)
+
+
+def test_burden_up__before_a_large_last_payment__is_the_mean():
+    assert BULLET.largest().amount_usd6 == 1_015 * USD
+    assert [BULLET.burden_up(START + day * DAY) for day in (30, 90)] == [522_500_000, 0]
+
+
+def test_debt_replay__repayments__go_to_interest_first():
+    debt = DebtReplay(rate_bps=3_650, principal=1_000 * USD)
+    debt.advance(10 * DAY)
+
+    assert [debt.repay(4 * USD), debt.repay(506 * USD)] == [4 * USD, 6 * USD]
+    debt.advance(10 * DAY + 1)
+    assert debt.owed_up == 500 * USD + 6
