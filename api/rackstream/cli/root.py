@@ -95,7 +95,7 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
         "statement, audit": "your income in a year; recompute every dollar",
     },
     "Issue and operate": {
-        "backtest": "see what your cluster would have paid last month",
+        "backtest, scenario": "what your cluster would have paid; its coming years",
         "share, legal-order": "issue and limit shares; move them by legal order",
         "investor, application": "admit investors; decide their applications",
         "lease, power, consent": "lease GPUs; settle electricity; agree to changes",
@@ -112,8 +112,7 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
         "keeper, web, admissions": "do what is due; serve pages; take applications",
     },
     "Develop": {
-        "console, scenario": "a Python console; years of a cluster in a minute",
-        "dev, ngram": "test dollars and ABIs; a small language model",
+        "console, dev, ngram": "a Python console; test dollars, ABIs; a tiny model",
         "completion, run": "shell completion; the old spellings",
     },
 }
