@@ -83,8 +83,8 @@ def test_record__own_money_default_and_a_successor__each_stays_with_its_operator
     assert old["availableGpuSeconds"] == system.oracle.reading(1).availableGpuSeconds > 0
     assert {name for name, figure in record_in(2).items() if int(figure)} == {"clusters"}
 
-    life.give_usd(relayer, 400_000 * USD)
+    life.give_usd(relayer, 500_000 * USD)
     terminal.ok("auction enforce 1 --amount 300000", relayer)
-    terminal.ok("loan repay 1 --amount 100000", relayer)
+    terminal.ok("loan repay 1 --amount 200000", relayer)
     assert not owned.facility.isInDefault()
     assert record_in(1)["defaults"] == 1

@@ -6,7 +6,7 @@ import pytest
 
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.features.offerings.tasks import LostWalletTasks
-from rackstream.formatting import dollars, price
+from rackstream.formatting import at_least, dollars, price
 from tests.support.enforcement import block_wallet
 from tests.support.owners import days_later, deployment, get, keep, life, owned  # noqa: F401
 from tests.support.pages import text_of
@@ -82,7 +82,7 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
 
     floor = int(terminal.json("auction view 1")["appraisal"]["fairUsd6"])
     page = text_of(get("/cluster/1/auction")[0].text)
-    assert f"The floor is {dollars(floor)}" in page
+    assert f"The floor is {at_least(floor)}" in page
     # A bid that cannot win pays nobody.
     assert "To holders" not in page
     assert "would pay" not in terminal.ok("auction view 1")
