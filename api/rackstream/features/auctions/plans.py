@@ -119,7 +119,7 @@ def low_bid(sale: Sale) -> str | None:
     """Return a reason to delay closing if the top bid is far below book value; else None."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
         book = dollars(appraisal.book_usd6)
-        return f"the bid is below {dollars(appraisal.fair_usd6)}, and the book value is {book}"
+        return f"the bid is below {at_least(appraisal.fair_usd6)}, and the book value is {book}"
     return None
 
 

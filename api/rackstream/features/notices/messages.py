@@ -283,7 +283,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     action = _see(cluster.id, "See the bids", "/auction", "auction view")
     has_failed_earlier = stage is Stage.NONE and sale.number and floor
     if stage is Stage.FAILED or has_failed_earlier:
-        lowest = f"is {dollars(floor)}" if has_failed_earlier else "is a quarter lower"
+        lowest = f"is {at_least(floor)}" if has_failed_earlier else "is a quarter lower"
         text = f"The last auction of this cluster sold nothing: the next one’s floor {lowest}."
         yield Notice(Kind.FAILED_AUCTION, WARNING, cluster.id, text, action, key=sale.number)
     if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):

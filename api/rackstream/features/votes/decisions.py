@@ -24,7 +24,7 @@ from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import debts_of, divide_price
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, utc
+from rackstream.formatting import SECONDS_A_DAY, UNIT, at_least, dollars, percent, utc
 from rackstream.types import BPS, Address, ClusterId
 
 _YEAR: Final = 365 * SECONDS_A_DAY
@@ -133,7 +133,7 @@ class DecisionReader:
             if (governance := await governance_of(self.vehicle)) is None:
                 return division
             floor = await governance.auction.floor_usd6(block=self.block.number)
-            limit = f" Nothing is sold below {dollars(floor)} today." if floor else ""
+            limit = f" Nothing is sold below {at_least(floor)} today." if floor else ""
             return f"{_AUCTION}{limit} {division}"
         if loan := call.arguments("Facility", "open"):
             principal, rate_bps, _, _, payee, _ = loan[0]

@@ -6,7 +6,7 @@ import pytest
 
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.features.offerings.tasks import LostWalletTasks
-from rackstream.formatting import at_least, dollars, price
+from rackstream.formatting import at_least, dollars
 from tests.support.enforcement import block_wallet
 from tests.support.owners import days_later, deployment, get, keep, life, owned  # noqa: F401
 from tests.support.pages import text_of
@@ -86,14 +86,14 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
     # A bid that cannot win pays nobody.
     assert "To holders" not in page
     assert "would pay" not in terminal.ok("auction view 1")
-    assert f"needs a bid of {price(floor)}" in notices()["auction"]
+    assert f"needs a bid of {at_least(floor)}" in notices()["auction"]
     days_later(30)
 
     assert terminal.json("auction view 1")["stage"] == "failed"
     assert "a quarter lower" in notices()["failed-auction"]
     assert keep(AuctionTasks)[0] == ["expire-auction"]
     assert int(terminal.json("auction view 1")["appraisal"]["fairUsd6"]) == floor - floor // 4
-    assert f"floor is {dollars(floor - floor // 4)}" in notices()["failed-auction"]
+    assert f"floor is {at_least(floor - floor // 4)}" in notices()["failed-auction"]
 
 
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(

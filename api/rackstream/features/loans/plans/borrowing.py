@@ -26,7 +26,7 @@ from rackstream.features.loans.reader.vehicles import (
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.reader.offerings import payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
+from rackstream.formatting import SECONDS_A_DAY, UNIT, at_least, dollars, percent, price
 from rackstream.option_names import option, switch
 from rackstream.types import BPS, Address, ClusterId
 
@@ -295,5 +295,7 @@ async def winding_up(
         f" {price(parts.operator_usd6)}, to the holders {price(parts.holders_usd6)}"
     )
     call = VehicleCall.to(vehicle, "windUp", payer, price_usd6, kind, document)
-    low = [f"Warning: nothing is sold unless a bid reaches the floor, {dollars(floor or 0)} today."]
+    low = [
+        f"Warning: nothing is sold unless a bid reaches the floor, {at_least(floor or 0)} today."
+    ]
     return replace(call, notes=[division, *(low if price_usd6 < (floor or 0) else [])])
