@@ -43,6 +43,9 @@ import rackstream.__main__
 gc.disable()
 left_out = {"deployment", "ape_bridge", "legacy", "console", "dev", "migrations"}
 names = [module.name for module in pkgutil.walk_packages(rackstream.__path__, "rackstream.")]
+# These need matplotlib, ape and pytest, which no service installs.
+for name in ("backtesting.chart", "cli.scripting", "testing"):
+    names.remove(f"rackstream.{name}")
 imported = [importlib.import_module(name) for name in names if left_out.isdisjoint(name.split("."))]
 assert len(imported) > 100
 sys.exit([name for name in sys.argv[1:] if rackstream.__main__.main([name, "--help"])] or 0)
