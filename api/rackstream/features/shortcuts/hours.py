@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Final
@@ -53,8 +54,8 @@ _HOURS_A_MESSAGE: Final = 200
 
 @dataclass(frozen=True)
 class GpuHour:
-    """What one GPU did. `uptime` and `utilisation` are shares of the whole hour, and `watts` is the
-    mean over the whole hour."""
+    """One GPU's figures. `uptime` and `utilisation` are shares of the whole hour, and `watts` is
+    the mean over the whole hour."""
 
     uptime: Fraction
     utilisation: Fraction
@@ -137,17 +138,18 @@ class SimulatedAgent:
         """Post an hour's samples. `hours` is keyed by GPU name; the other GPUs count as down."""
         batches = list(self._batches(gpus, epoch, hours))
         await move_clock(self._platform, epoch_end(epoch) - _BEFORE_END_SECONDS)
-        async with httpx.AsyncClient(
-            verify=tls_context(), timeout=_PATIENCE_SECONDS, trust_env=False
-        ) as http:
+        async with _http_client() as http:
             for batch in batches:
                 for url in self._reporters:
                     await _post_batch(http, url, batch)
 
     async def finish(self, cluster_id: int, epoch: Epoch) -> None:
-        """End an hour, and wait until it is on chain. Raises PeerUnavailable."""
+        """End an hour, and wait until chain and reporters show it. Raises PeerUnavailable."""
         await move_clock(self._platform, epoch_end(epoch))
         await self.wait_for(cluster_id, epoch)
+        async with _http_client() as http:
+            for url in self._reporters:
+                await _wait_until_served(http, url, cluster_id=cluster_id, epoch=epoch)
 
     async def wait_for(self, cluster_id: int, epoch: Epoch) -> None:
         """Wait until an hour that has ended is on chain, for as long as reports keep coming."""
@@ -199,6 +201,25 @@ class SimulatedAgent:
                 samples=portion,
             )
             yield sign_batch(batch, signer, domain)
+
+
+def _http_client() -> httpx.AsyncClient:
+    return httpx.AsyncClient(verify=tls_context(), timeout=_PATIENCE_SECONDS, trust_env=False)
+
+
+async def _wait_until_served(
+    http: httpx.AsyncClient, url: str, *, cluster_id: int, epoch: Epoch
+) -> None:
+    """Wait until a reporter's API shows an hour. A reporter indexes a report after it is mined."""
+    deadline = Deadline(_PATIENCE_SECONDS)
+    while not deadline.has_passed():
+        with suppress(httpx.HTTPError):
+            answer = await http.get(f"{url}/v1/clusters/{cluster_id}")
+            newest = answer.raise_for_status().json()["lastEpoch"]
+            if newest is not None and newest["epoch"] >= epoch:
+                return
+        await asyncio.sleep(_POLL_SECONDS)
+    raise PeerUnavailable(url, f"hour {epoch} is on chain, but the reporter does not show it")
 
 
 async def _post_batch(http: httpx.AsyncClient, url: str, batch: SignedBatch) -> None:
