@@ -25,11 +25,21 @@ class Visit:
     """A page whose wallet holds the account `signer`, which the node signs for."""
 
     def __init__(self, page, port, web):
-        self.page, self.port, self.web, self.signer = page, port, web, None
+        self.page = page
+        self.port = port
+        self.web = web
+        self.signer = None
+        self.last_sent = None
 
     def answer(self, _, method, parameters):
         if method in ("eth_requestAccounts", "eth_accounts"):
             return {"result": [self.signer]}
+        if method == "eth_sendTransaction":
+            (self.last_sent,) = parameters
+            if "gas" not in self.last_sent:
+                # A wallet adds a margin to its estimate. Anvil does not.
+                estimate = int(rpc(self.port, "eth_estimateGas", self.last_sent), 16)
+                parameters = [self.last_sent | {"gas": hex(estimate * 5 // 4)}]
         return {"result": rpc(self.port, method, *parameters)}
 
     async def open(self, account, path):
@@ -119,6 +129,7 @@ async def enforce_and_outbid(visit, platform):
     await visit.open(lender, "/cluster/1/auction")
     await page.get_by_label("your first bid").fill("30,000")
     await visit.press("Force the sale", "You lead with $30,000.00")
+    assert "gas" in visit.last_sent, "income that arrives meanwhile can outgrow a wallet's margin"
     await visit.open(rival, "/cluster/1/auction")
     await page.get_by_label("Your bid in dollars").fill("450,000")
     await visit.press("Bid", "You lead with $450,000.00")

@@ -34,9 +34,6 @@ class Step:
     is_recorded: bool = False
     """Whether the contract that this step creates belongs in the deployment record."""
 
-    spare_gas: int = 0
-    """Added to the gas limit, because the step can need more gas by the time it is mined."""
-
     wei: int = 0
     """The amount of the chain's coin to send. Only CLI commands support this."""
 

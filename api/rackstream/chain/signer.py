@@ -25,9 +25,9 @@ from rackstream.chain.simulation import simulate, with_role
 from rackstream.chain.transactions import (
     Refusal,
     Transaction,
+    gas_limit_of,
     refusal_of,
     sign_transaction,
-    with_margin,
 )
 from rackstream.chain.views import Log, Receipt
 from rackstream.domain.signing import signatures
@@ -115,7 +115,7 @@ class Signer:
 
     async def _estimate_and_submit(self, client: ChainClient, step: Step) -> bytes:
         try:
-            gas_limit = with_margin(await client.estimate(self._call(step))) + step.spare_gas
+            gas_limit = gas_limit_of(step.data, await client.estimate(self._call(step)))
             return await self._submit(client, step, gas_limit)
         except NodeRefused as refusal:
             if refusal_of(refusal.reason) is not Refusal.INSUFFICIENT_FUNDS and (

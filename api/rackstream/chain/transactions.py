@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import rlp  # type: ignore[import-untyped]
 
+from rackstream.chain.abi import contract_abi
 from rackstream.chain.views import Fees
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.hashing import keccak256
@@ -29,6 +30,20 @@ _FIELDS: Final = (
     "value",
     "data",
     "accessList",
+)
+
+_DISTRIBUTION_GAS: Final = 200_000
+"""Gas added to a call that distributes income. Its estimate may have seen nothing to distribute. If
+income arrives or the hour ends before the call is mined, its gas can more than double."""
+
+_DISTRIBUTING_FUNCTIONS: Final = (
+    ("Waterfall", "distribute"),
+    ("Waterfall", "applySpec"),
+    ("Waterfall", "drawReserve"),
+    ("Auction", "enforce"),
+    ("Auction", "close"),
+    # It can draw the reserve or open an auction.
+    ("Vehicle", "act"),
 )
 
 
@@ -77,9 +92,20 @@ def refusal_of(message: str) -> Refusal:
     return next((one for words, one in _REFUSALS.items() if words in lowered), Refusal.OTHER)
 
 
-def with_margin(gas_estimate: int) -> int:
-    """Add 25 % to a gas estimate, because the state can change before the transaction is mined."""
-    return gas_estimate * 5 // 4
+def gas_limit_of(data: bytes, estimate: int) -> int:
+    """Add a margin to a call's gas estimate, because the state can change before it is mined."""
+    gas_limit = estimate * 5 // 4
+    if distributes_income(data):
+        gas_limit += _DISTRIBUTION_GAS
+    return gas_limit
+
+
+def distributes_income(data: bytes) -> bool:
+    """Whether a call can distribute a cluster's income, which makes its gas estimate unreliable."""
+    return any(
+        data.startswith(contract_abi(contract).functions[function].selector)
+        for contract, function in _DISTRIBUTING_FUNCTIONS
+    )
 
 
 @dataclass(frozen=True, slots=True)

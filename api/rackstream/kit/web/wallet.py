@@ -21,6 +21,7 @@ from rackstream.chain.networks import coin_of, network_name
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
+from rackstream.chain.transactions import distributes_income, gas_limit_of
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.errors import (
     ChainError,
@@ -90,7 +91,7 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     review = Review.of(replace(plan, terms=terms))
     sent, fields = (plan.steps, {}) if is_batch(request) else ([step], fields)
     return wallet_answer(
-        **await _fee(request, plan.steps),
+        **await _gas_fields(request, plan.steps),
         to=step.to,
         data=to_hex(step.data),
         calls=[
@@ -111,7 +112,29 @@ def is_batch(request: Request) -> bool:
     return bool(request.query_params.get("batch"))
 
 
-async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, object]:
+async def _gas_fields(request: Request, steps: Sequence[Step]) -> dict[str, object]:
+    """Return the answer's fields about gas. `gas` is the first step's gas limit. It is set only if
+    a wallet's own estimate could be too low."""
+    if "signer" not in request.query_params:
+        return {}
+    signer = parse_address(request.query_params["signer"], "signer")
+    client = site_of(request).platform.client
+    first, *later = steps
+    fields: dict[str, object] = {}
+    estimate = STEP_GAS
+    with suppress(ChainError):
+        call = {"from": signer, "to": str(first.to), "data": to_hex(first.data)}
+        estimate = await client.estimate(call)
+        if distributes_income(first.data):
+            fields["gas"] = hex(gas_limit_of(first.data, estimate))
+    # Later steps cannot be estimated, because they depend on the first.
+    fee_wei = (estimate + STEP_GAS * len(later)) * await gas_price(client)
+    return fields | await _fee(request, steps, signer=signer, fee_wei=fee_wei)
+
+
+async def _fee(
+    request: Request, steps: Sequence[Step], *, signer: Address, fee_wei: int
+) -> dict[str, object]:
     """Return the answer's fee field: `paymaster` if gas is sponsored, otherwise `missingFee`.
 
     It is `needsSignIn` if the visitor must first prove that the wallet is theirs. Otherwise a
@@ -119,16 +142,6 @@ async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, object]:
     """
     site = site_of(request)
     query = request.query_params
-    if "signer" not in query:
-        return {}
-    signer = parse_address(query["signer"], "signer")
-    client = site.platform.client
-    # Later steps cannot be estimated, because they depend on the first.
-    gas = STEP_GAS * len(steps)
-    with suppress(ChainError):
-        first = {"from": signer, "to": str(steps[0].to), "data": to_hex(steps[0].data)}
-        gas += await client.estimate(first) - STEP_GAS
-    fee_wei = gas * await gas_price(client)
     is_own = signer.lower() == request.path_params["address"].lower()
     if query.get("batch") == "sponsored" and is_own and (paymaster := site.find(Paymaster)):
         ip = client_ip(request.scope)

@@ -30,7 +30,7 @@ from typing import Final
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.transactions import Refusal, Transaction, refusal_of, with_margin
+from rackstream.chain.transactions import Refusal, Transaction, gas_limit_of, refusal_of
 from rackstream.chain.views import Fees
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
@@ -268,7 +268,7 @@ class Sender:
                 nonce=nonce,
                 to=call.to,
                 data=call.data,
-                gas_limit=with_margin(gas),
+                gas_limit=gas_limit_of(call.data, gas),
                 fees=fees,
                 value=call.wei,
             ),

@@ -504,7 +504,9 @@ const wallet = (() => {
         };
         remember(NO_HASH);
         if (isBatch) watch.batchId = await batches.send(forBatch(), step, from).catch(refused);
-        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]).catch(refused);
+        const transaction = { from, to: step.to, data: step.data, value: '0x0', chainId: chain };
+        if (step.gas) transaction.gas = step.gas;
+        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [transaction]).catch(refused);
         remember(hash);
         attempts.set(place, attempt);
         job.onSent?.();

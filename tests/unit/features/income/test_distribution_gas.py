@@ -1,9 +1,10 @@
-"""A distribution does more work once an hour has ended, which its gas estimate cannot know."""
+"""A distribution does more work after a payment or an hour's end, which an estimate cannot know."""
 
 import pytest
 from ape import chain
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.plan import Plan
 from rackstream.features.income.plans.waterfall import plan_distribution
 from tests.support.scenario import EPOCH_SECONDS, USD
 
@@ -31,3 +32,27 @@ def test_distribute__hour_ends_between_estimate_and_mining__has_enough_gas(
 
     assert chain.blocks[sent.receipt.block_number].timestamp > end
     assert (books.state.holdersAssigned > assigned) == (hour >= 25)
+
+
+def test_draw_reserve__income_arrives_between_estimate_and_mining__has_enough_gas(
+    record, books, trustee, monkeypatch
+):
+    books.receive(10_000 * USD, at=books.start + 60)
+    books.distribute()
+    estimate = ChainClient.estimate
+
+    async def estimate_then_pay(client, transaction):
+        gas = await estimate(client, transaction)
+        books.receive(10_000 * USD, at=books.start + 30 * EPOCH_SECONDS)
+        return gas
+
+    async def draw(platform, sender):
+        arguments = (books.cluster_id, USD, sender, b"1" * 32)
+        return Plan.of(platform.waterfall.step("drawReserve", *arguments, text="Draw."))
+
+    record.send(trustee, draw)
+    monkeypatch.setattr(ChainClient, "estimate", estimate_then_pay)
+
+    record.send(trustee, draw)
+
+    assert books.state.reserveDrawn == 2 * USD

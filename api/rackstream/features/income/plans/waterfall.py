@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from typing import Final
-
 from rackstream.chain.contracts import CapitalProceeds, totals
 from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
@@ -12,11 +9,6 @@ from rackstream.chain.views import IncomeKind, ProceedsKind
 from rackstream.features.income.reader import daily_cost, holders_part
 from rackstream.formatting import price
 from rackstream.types import Address
-
-_SPARE_GAS: Final = 200_000
-"""Gas added to a distribution's estimate. If the hour ends before the transaction is mined, the
-distribution also releases escrowed income and starts a stream. That can more than double its
-gas."""
 
 
 @rechecked
@@ -59,7 +51,7 @@ async def payment_terms(platform: Platform, cluster_id: int, kind: IncomeKind) -
 async def plan_distribution(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     text = f"Distribute the income of cluster {cluster_id}."
     return Plan.of(
-        replace(platform.waterfall.step("distribute", cluster_id, text=text), spare_gas=_SPARE_GAS),
+        platform.waterfall.step("distribute", cluster_id, text=text),
         terms=await distribution_terms(platform, cluster_id),
     )
 
