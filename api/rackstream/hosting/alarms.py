@@ -52,7 +52,9 @@ class Alarms:
             if finding.verdict is Verdict.BAD:
                 problems.setdefault(finding.subject, []).append(finding)
         self._is_well[source] = not problems
-        checked = [each.subject for each in findings if each.verdict is not Verdict.UNCHECKED]
+        checked = [
+            finding.subject for finding in findings if finding.verdict is not Verdict.UNCHECKED
+        ]
         self._notifier.update(
             [self._alarm(found, grace_seconds) for found in problems.values()],
             checked=[f"status/{subject}/" for subject in checked],
@@ -60,12 +62,12 @@ class Alarms:
 
     def _alarm(self, problems: Sequence[Finding], grace_seconds: int) -> Alarm:
         subject = problems[0].subject
-        lines = [f"{subject}: {each.text}\nRemedy: {each.remedy}" for each in problems]
+        lines = [f"{subject}: {problem.text}\nRemedy: {problem.remedy}" for problem in problems]
         lines.append(f"Machine: {socket.gethostname()}, {self._config.path.parent}")
         return Alarm(
             id=f"status/{subject}/",
             message=Message(f"Problem: {subject}", "\n".join(lines), "failure"),
-            level=sum(each.extent for each in problems),
+            level=sum(problem.extent for problem in problems),
             grace_seconds=grace_seconds,
             tells_end=True,
         )
@@ -99,12 +101,14 @@ class Alarms:
                 found = bad("duties", f"are not watched: {reason_of(error)}", "`rackstream status`")
             self.report("serve", [good("serve", "runs"), found])
             heartbeat = self._settings.heartbeat
-            if heartbeat and all(self._is_well.values()) and not await beat(heartbeat):
+            is_all_well = all(self._is_well.values())
+            if heartbeat and is_all_well and not await beat(heartbeat):
                 self._say("warning: the heartbeat URL does not answer")
             await asyncio.sleep(self._settings.interval_seconds)
 
     async def _poll_applications(self) -> None:
-        """Anybody can apply, so all applications share one alarm, which each new one raises."""
+        """Report pending applications. Anybody can apply, so they share one alarm. Its level is the
+        time of the newest application, so each new one raises it."""
         alarms = []
         if times := await duties.pending_applications(self._config):
             message = Message("New applications", duties.describe_applications(len(times)), "info")

@@ -24,6 +24,7 @@ from typing import Final
 
 from rackstream.chain import deployments, roles
 from rackstream.chain.batches import read_together
+from rackstream.chain.platform import Platform
 from rackstream.chain.record import published
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_start
@@ -47,8 +48,9 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     """Run all steps. If another party must act first, say so and raise WaitingForPlatform."""
     platform = run.platform
     is_own = config.platform is None
-    for warning in config.own_cluster.warnings() if config.own_cluster else ():
-        run.warn(f"warning: {warning}")
+    if config.own_cluster:
+        for warning in config.own_cluster.warnings():
+            run.warn(f"warning: {warning}")
     _keep_record(run, config)
     successors.ensure_keys(config)
     if (config.data / "logs").exists():
@@ -60,7 +62,9 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
         await own_platform.deploy(run, config, terms)
     if is_own and config.own_cluster is not None:
         await own_platform.admit_owner(run, run.address)
-    waiting = await parties.equip_admissions(run, config) if "admissions" in config.services else []
+    waiting: list[str] = []
+    if "admissions" in config.services:
+        waiting += await parties.equip_admissions(run, config)
     waiting += await successors.register_reporter(run, config)
 
     cluster_id = 0
@@ -69,7 +73,8 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
         waiting += await _issue(run, config, cluster_id)
     elif config.listed is not None:
         cluster_id = config.gpus.cluster_id
-        waiting += successors.unlisted_agent(config) + await parties.operator_steps(run, config)
+        waiting += successors.unlisted_agent(config)
+        waiting += await parties.operator_steps(run, config)
     elif is_own:
         waiting += await parties.reporter_set_steps(platform)
 
@@ -87,7 +92,8 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 def _keep_record(run: Run, config: Config) -> None:
     """Save the downloaded deployment record. Refuse it if it omits a contract that the previously
     saved record lists."""
-    if "://" not in (url := run.connection.deployments):
+    url = run.connection.deployments
+    if "://" not in url:
         return
     if deployments.path_of(config.records, config.chain_id).exists():
         saved = deployments.load(config.records, config.chain_id)
@@ -105,7 +111,8 @@ async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]
         return "\n  ".join(["Your steps are done, and `rackstream serve` can run. Next:", *waiting])
     if not cluster_id:
         return f"The chain matches {name}. {serve}"
-    start = utc(epoch_start(Epoch((await run.platform.cluster(cluster_id)).first_epoch)))
+    cluster = await run.platform.cluster(cluster_id)
+    start = utc(epoch_start(Epoch(cluster.first_epoch)))
     return f"Cluster {cluster_id} matches {name}. It is measured from {start} on; {serve}"
 
 
@@ -117,7 +124,10 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
         gpu_manifests.write(config.manifest, gpus)
     waiting = await successors.become_issuer(run, cluster_id)
     # A manifest from a backup must not bring a replaced agent back.
-    waiting += successors.unlisted_agent(config) or await _change_spec(run, config, cluster_id)
+    if agent_steps := successors.unlisted_agent(config):
+        waiting += agent_steps
+    else:
+        waiting += await _change_spec(run, config, cluster_id)
     status = (await platform.cluster(cluster_id)).status
     if not await platform.authority.is_operator(run.address, cluster_id):
         if status not in NOT_LIVE:
@@ -152,12 +162,18 @@ async def _register(run: Run, config: Config) -> int:
         # The manifest gets its id afterwards; its root does not depend on it.
         without_id = replace(cluster, gpus=None)
         if cluster_id is not None:
-            without_id = replace(
-                without_id, spec=await spec_changes.spec_at(platform, cluster_id, 0)
-            )
+            first_spec = await spec_changes.spec_at(platform, cluster_id, 0)
+            without_id = replace(without_id, spec=first_spec)
         await run.send(lambda: plans.register(platform, owner, without_id, owner))
         cluster_id = await _find(run, config)
         assert cluster_id is not None
+    await _require_same_share(platform, config, cluster_id)
+    return cluster_id
+
+
+async def _require_same_share(platform: Platform, config: Config, cluster_id: int) -> None:
+    """Raise Conflict if the file changes the name, symbol or number of the registered shares."""
+    cluster = config.cluster
     state = await platform.cluster(cluster_id)
     share = await platform.share(cluster_id)
     name = await share.name()
@@ -170,7 +186,6 @@ async def _register(run: Run, config: Config) -> int:
             f" {config.path.name}. For another cluster, run `rackstream init` in another folder",
             value=cluster_id,
         )
-    return cluster_id
 
 
 async def _find(run: Run, config: Config) -> int | None:
@@ -189,12 +204,15 @@ async def _find(run: Run, config: Config) -> int | None:
     issuers = await read_together(platform.client, [(registry, "issuerOf", n) for n in ids], block)
     own = [cluster_id for cluster_id, issuer in zip(ids, issuers, strict=True) if issuer == owner]
     # The registrar may have replaced the issuer of the listed cluster.
-    for cluster_id in [*own, listed] if listed in ids else own:
+    candidates = [*own, listed] if listed in ids else own
+    for cluster_id in candidates:
         first_spec = await spec_changes.spec_at(platform, cluster_id, 0)
         if first_spec["gpuSetRoot"] == config.gpus.root:
             return cluster_id
     # An owner whose key was replaced is the operator, and not the issuer.
-    return listed if listed in own or await platform.authority.is_operator(owner, listed) else None
+    if listed in own or await platform.authority.is_operator(owner, listed):
+        return listed
+    return None
 
 
 async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
@@ -227,7 +245,8 @@ async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:
             except PeerUnavailable as error:
                 run.warn(f"warning: the GPU manifest was not submitted again: {error.message}")
         return
-    if not await (await platform.share(cluster_id)).total_supply():
+    share = await platform.share(cluster_id)
+    if not await share.total_supply():
         if not await platform.identity.can_receive(owner):
             await _ask_platform(run, config, needs_registrar=False)
         plan = await issue(platform, owner, cluster_id, {owner: state.authorised_shares})
@@ -260,15 +279,14 @@ async def _ask_platform(run: Run, config: Config, *, needs_registrar: bool) -> N
 def _write_registration(path: Path, config: Config, issuer: str) -> None:
     """Write a self-contained cluster file for the registrar, without private data."""
     cluster = config.cluster
+    spec = {
+        spec_changes.key_of(name): spec_changes.shown(name, cluster.spec) for name in SPEC_FIELDS
+    }
     document = {
         "name": cluster.name,
         "symbol": cluster.symbol,
         "issuer": issuer,
         "authorisedShares": f"{Decimal(cluster.authorised_shares).scaleb(-6).normalize():f}",
-        "spec": {
-            spec_changes.key_of(name): spec_changes.shown(name, cluster.spec)
-            for name in SPEC_FIELDS
-        }
-        | {"gpuCount": cluster.spec["gpuCount"]},
+        "spec": spec | {"gpuCount": cluster.spec["gpuCount"]},
     }
     path.write_text(json.dumps(document, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")

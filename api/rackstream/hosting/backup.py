@@ -69,35 +69,21 @@ _PART_BYTES: Final = 2**20
 
 def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     """Write a backup while the services run. An interrupted backup leaves no file."""
-    folder = config.path.parent
-    if not (password := folder / PASSWORD_FILE).exists():
+    password = config.path.parent / PASSWORD_FILE
+    if not password.exists():
         write_private(password, secrets.token_urlsafe(32) + "\n")
         say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
-    files = [
-        *(config.path, config.path.with_name(environment.FILE), config.manifest, config.fleet),
-        *(config.data / REFILLS_FILE, config.keys / API_KEY_FILE),
-        programs.token_file(config),
-        *(sale.api_key_file for sale in config.sales if sale.api_key_file),
-        deployments.path_of(config.records, config.chain_id),
-    ]
-    names = {os.path.relpath(file, folder): file for file in files if file.exists()}
-    for name in [name for name in names if name.startswith("..")]:
-        say(f"{names.pop(name)} is outside the folder, and not in the backup.")
+    files = _files_to_save(config, say)
     for name in config.services.keys() - {"agent", "web", *programs.embedded(config)}:
         say(f"The {name} has a database server of its own, which is not in the backup.")
     content: dict[str, Any] = {
         "at": int(time.time()),
         "config": config.path.name,
-        "files": {name: read_text(file, file.stat().st_size) for name, file in names.items()},
-        "keys": {
-            str(file.relative_to(config.keys).with_suffix("")): accounts.unlock(
-                file.stem, file
-            ).hex()
-            for file in config.keys.rglob("*.json")
-            if accounts.password_file_of(file).exists()
-        },
+        "files": {name: read_text(file, file.stat().st_size) for name, file in files.items()},
+        "keys": _private_keys(config.keys),
     }
-    if (urls := _urls_file(config)).exists():
+    urls = _urls_file(config)
+    if urls.exists():
         content["urls"] = read_text(urls)
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     config.data.mkdir(mode=0o700, exist_ok=True)
@@ -120,16 +106,54 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             content[_EVENTS] = sha256_of(work / _EVENTS).hex()
             members.append(_EVENTS)
         _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
-        with (work / "new.tar").open("wb") as file:
-            with tarfile.open(fileobj=file, mode="w") as archive:
-                for member in members:
-                    archive.add(work / member, member)
-            file.flush()
-            os.fsync(file.fileno())
-        (work / "new.tar").chmod(0o600)
-        (work / "new.tar").replace(target)
+        _write_archive(work, members, target)
     write_private(config.data / BACKUP_FILE, f"{content['at']} {target.resolve()}")
     say(f"Wrote {target}. Copy it to another machine.")
+
+
+def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path]:
+    """Return the machine's small files by relative path. Skip those outside its folder."""
+    candidates = [
+        config.path,
+        config.path.with_name(environment.FILE),
+        config.manifest,
+        config.fleet,
+        config.data / REFILLS_FILE,
+        config.keys / API_KEY_FILE,
+        programs.token_file(config),
+        *(sale.api_key_file for sale in config.sales if sale.api_key_file),
+        deployments.path_of(config.records, config.chain_id),
+    ]
+    folder = config.path.parent
+    files = {os.path.relpath(file, folder): file for file in candidates if file.exists()}
+    for name, file in list(files.items()):
+        if name.startswith(".."):
+            del files[name]
+            say(f"{file} is outside the folder, and not in the backup.")
+    return files
+
+
+def _private_keys(folder: Path) -> dict[str, str]:
+    """Unlock each keystore that has a password file. Return the keys in hex, by name."""
+    keys = {}
+    for keystore in folder.rglob("*.json"):
+        if accounts.password_file_of(keystore).exists():
+            name = str(keystore.relative_to(folder).with_suffix(""))
+            keys[name] = accounts.unlock(keystore.stem, keystore).hex()
+    return keys
+
+
+def _write_archive(work: Path, members: list[str], target: Path) -> None:
+    """Pack files of the folder `work` into a tar file, which replaces `target` atomically."""
+    new = work / "new.tar"
+    with new.open("wb") as file:
+        with tarfile.open(fileobj=file, mode="w") as archive:
+            for member in members:
+                archive.add(work / member, member)
+        file.flush()
+        os.fsync(file.fileno())
+    new.chmod(0o600)
+    new.replace(target)
 
 
 async def restore(
@@ -152,15 +176,7 @@ async def restore(
         say(f"The backup is of {utc(content['at'])}. Later receipts and samples are lost.")
         say("No other machine may still run with these keys.")
         ask()
-        for file in damaged:
-            if os.path.relpath(file, folder) in content["files"]:  # noqa: ASYNC240
-                aside = file.rename(f"{file}.damaged-{int(time.time())}")
-                say(f"{file.name} is restored. The damaged file is now {aside.name}.")
-        _add_missing(folder, {**content["files"], PASSWORD_FILE: read_text(password)})
-        config = read(folder / content["config"])
-        if "urls" in content:
-            urls = _urls_file(config)
-            _add_missing(urls.parent, {urls.name: content["urls"]})
+        config = _restore_files(folder, content, password=password, damaged=damaged, say=say)
         if not _events_file(config).exists():
             _copy_events(work / _EVENTS, _events_file(config))
         platform = await open_platform(config.connection, "code", say)
@@ -207,7 +223,8 @@ def _urls_file(config: Config) -> Path:
 
 def _add_missing(folder: Path, texts: dict[str, str]) -> None:
     for name, text in texts.items():
-        if not (path := folder / name).exists():
+        path = folder / name
+        if not path.exists():
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             write_private(path, text)
 
@@ -242,20 +259,45 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
         raise ConfigurationError(
             f"{source} is damaged, or {password} is not its password"
         ) from None
-    events = {_EVENTS: content[_EVENTS]} if _EVENTS in content else {}
-    for database, digest in (content["dumps"] | events).items():
-        if not (work / database).exists() or sha256_of(work / database).hex() != digest:
-            raise ConfigurationError(f"{source} is damaged: the dump of {database} has changed")
-        with (work / "plain").open("wb") as file:
-            file.writelines(_decrypted(cipher, work / database))
-        (work / "plain").replace(work / database)
+    digests = dict(content["dumps"])
+    if _EVENTS in content:
+        digests[_EVENTS] = content[_EVENTS]
+    plain = work / "plain"
+    for name, digest in digests.items():
+        member = work / name
+        if not member.exists() or sha256_of(member).hex() != digest:
+            raise ConfigurationError(f"{source} is damaged: the dump of {name} has changed")
+        with plain.open("wb") as file:
+            file.writelines(_decrypted(cipher, member))
+        plain.replace(member)
     return dict(content)
+
+
+def _restore_files(
+    folder: Path,
+    content: dict[str, Any],
+    *,
+    password: Path,
+    damaged: list[Path],
+    say: Callable[[str], None],
+) -> Config:
+    """Restore the small files that are missing or damaged. Return the resulting configuration."""
+    for file in damaged:
+        if os.path.relpath(file, folder) in content["files"]:
+            aside = file.rename(f"{file}.damaged-{int(time.time())}")
+            say(f"{file.name} is restored. The damaged file is now {aside.name}.")
+    _add_missing(folder, {**content["files"], PASSWORD_FILE: read_text(password)})
+    config = read(folder / content["config"])
+    if "urls" in content:
+        urls = _urls_file(config)
+        _add_missing(urls.parent, {urls.name: content["urls"]})
+    return config
 
 
 async def _restore_keys(
     config: Config, platform: Platform, keys: dict[str, str], say: Callable[[str], None]
 ) -> None:
-    """Add the missing keys, except those that were replaced since the backup."""
+    """Add the missing keys. Those that were replaced since the backup go into `replaced/`."""
     if "owner" in keys:
         ensure_key(config.keys, "owner", bytes.fromhex(keys["owner"]))
     owner = accounts.find_signer(str(config.connection.account)).address
@@ -266,10 +308,12 @@ async def _restore_keys(
             continue
         # A key that is being replaced is already revoked, but is still needed for signing.
         is_current = "/" not in name and name + NEXT not in keys
-        if keystore.exists() or (is_current and await is_revoked(platform, owner, address)):
-            if not keystore.exists():
-                say(f"The key {name} was replaced since: `rackstream key replace` makes a new one.")
-            keystore = keystore_of(config.keys / REPLACED, f"{name}-{address}")
+        retired = keystore_of(config.keys / REPLACED, f"{name}-{address}")
+        if keystore.exists():
+            keystore = retired
+        elif is_current and await is_revoked(platform, owner, address):
+            say(f"The key {name} was replaced since: `rackstream key replace` makes a new one.")
+            keystore = retired
         ensure_key(keystore.parent, keystore.stem, bytes.fromhex(secret))
     if not keystore_of(config.keys, "session").exists():
         (config.keys / API_KEY_FILE).unlink(missing_ok=True)

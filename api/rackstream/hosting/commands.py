@@ -129,7 +129,8 @@ def init(path: Path, **given: Any) -> None:
     _check_party(given, given["platform"] == OWN_PLATFORM)
     if not all(url.startswith(("http://", "https://")) for url in given["reporters"]):
         raise click.UsageError("--reporter must begin with http:// or https://")
-    if sum(bool(given[name]) for name in ("prometheus", "dcgm_url", "amd_url")) > 1:
+    sources = [name for name in ("prometheus", "dcgm_url", "amd_url") if given[name]]
+    if len(sources) > 1:
         raise click.UsageError("--prometheus, --dcgm-url and --amd-url exclude each other")
     if (given["selector"] or given["token_file"]) and not given["prometheus"]:
         raise click.UsageError("--selector and --token-file need --prometheus")
@@ -148,37 +149,31 @@ def _check_party(given: dict[str, Any], is_own: bool) -> None:
     is_published = "://" in given["platform"] and given["platform"].endswith(PATH)
     joins = party == "reporter" or given["cluster_id"]
     has_no_gpus = party in ("founder", "reporter")
-    for is_wrong, text in (
-        (party == "node" and not given["cluster_id"], "--as node needs --cluster"),
-        (
-            party == "node" and (given["account"] or given["model_servers"] or given["url"]),
-            "a node only measures: --account, --model-server and --url are for an operator",
-        ),
-        (party == "founder" and not is_own, "--as founder and --platform exclude each other"),
-        (joins and is_own, "name the platform to join with --platform"),
-        (
-            not (is_own or is_published or given["reporters"]),
-            "--platform needs the platform's reporters: add --reporter URL",
-        ),
-        (has_no_gpus and not given["url"], f"--as {party} needs --url"),
-        (
-            has_no_gpus and (given["cluster_id"] or given["model_servers"]),
-            "--cluster and --model-server are for an operator",
-        ),
-        (
-            party == "operator" and given["url"] and not given["model_servers"],
-            "--url needs --model-server",
-        ),
-        (
-            party != "founder" and (given["stablecoin"] or given["safe"]),
-            "--stablecoin and --safe are for a founder",
-        ),
-    ):
-        if is_wrong:
-            raise click.UsageError(text)
+    if party == "node" and not given["cluster_id"]:
+        raise click.UsageError("--as node needs --cluster")
+    if party == "node" and (given["account"] or given["model_servers"] or given["url"]):
+        raise click.UsageError(
+            "a node only measures: --account, --model-server and --url are for an operator"
+        )
+    if party == "founder" and not is_own:
+        raise click.UsageError("--as founder and --platform exclude each other")
+    if joins and is_own:
+        raise click.UsageError("name the platform to join with --platform")
+    if not (is_own or is_published or given["reporters"]):
+        raise click.UsageError("--platform needs the platform's reporters: add --reporter URL")
+    if has_no_gpus and not given["url"]:
+        raise click.UsageError(f"--as {party} needs --url")
+    if has_no_gpus and (given["cluster_id"] or given["model_servers"]):
+        raise click.UsageError("--cluster and --model-server are for an operator")
+    if party == "operator" and given["url"] and not given["model_servers"]:
+        raise click.UsageError("--url needs --model-server")
+    if party != "founder" and (given["stablecoin"] or given["safe"]):
+        raise click.UsageError("--stablecoin and --safe are for a founder")
 
 
 def _ask(given: dict[str, Any], own: str) -> None:
+    """Prompt for the main options of `init`, and store the answers in `given`."""
+
     def urls(question: str, default: str | None = None) -> list[str]:
         answer: str = click.prompt(question, default, show_default=False, err=True)
         return answer.replace(",", " ").split()
@@ -187,7 +182,8 @@ def _ask(given: dict[str, Any], own: str) -> None:
     if given["party"] == "founder":
         return
     question = "Address of the platform to join, or your own on a test network"
-    given["platform"] = given["platform"] or click.prompt(question, own, err=True).strip()
+    if not given["platform"]:
+        given["platform"] = click.prompt(question, own, err=True).strip()
     if given["platform"] != own and not given["reporters"]:
         given["reporters"] = urls("URLs of its reporters (empty for the published ones)", "")
     if not given["model_servers"] and given["party"] == "operator":
@@ -238,7 +234,10 @@ def apply(
     if file.account == growth.NODE_ACCOUNT and list(file.services) == ["agent"]:
         say(f"A node sends no transactions. {growth.NODE_STEPS}")
         return
-    needs = Needs("the owner", True, check="none" if file.platform is None else "sources")
+    if file.platform is None:
+        needs = Needs("the owner", has_account=True, check="none")
+    else:
+        needs = Needs("the owner", has_account=True, check="sources")
     start(file.connection, Mode(yes, dry_run, is_json), needs, lambda run: apply.apply(run, file))
 
 
@@ -254,11 +253,13 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
     from rackstream.hosting import config, proxy, serve
 
     file = config.read(path)
-    if systemd or caddyfile:
-        click.echo(serve.systemd_unit(file) if systemd else proxy.caddyfile(file))
-        return
-    with suppress(KeyboardInterrupt):
-        serve.serve(file, click.echo)
+    if systemd:
+        click.echo(serve.systemd_unit(file))
+    elif caddyfile:
+        click.echo(proxy.caddyfile(file))
+    else:
+        with suppress(KeyboardInterrupt):
+            serve.serve(file, click.echo)
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
@@ -286,8 +287,10 @@ def status(path: Path, is_json: bool) -> None:
         }
         for row in findings
     ]
-    document = json.dumps({"isWell": is_well, "checks": checks}, indent=2)
-    click.echo(document if is_json else "\n".join(map(str, findings)))
+    if is_json:
+        click.echo(json.dumps({"isWell": is_well, "checks": checks}, indent=2))
+    else:
+        click.echo("\n".join(map(str, findings)))
     sys.exit(0 if is_well else 1)
 
 
@@ -316,7 +319,8 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
     names_folder = target.endswith(("/", "/."))
     if archive.is_dir() or (names_folder and not archive.exists()):
         archive /= time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
-    if (names_folder or keep) and not archive.match(backup.DEFAULT_NAMES):
+    wants_several = names_folder or keep is not None
+    if wants_several and not archive.match(backup.DEFAULT_NAMES):
         click.echo(
             f"warning: {archive} is one file, which each backup overwrites. To keep several"
             " backups, name another folder, with a slash at its end",
@@ -346,8 +350,9 @@ def restore(source: Path, password_file: Path, yes: bool) -> None:
 
     adopt_environment(click.get_current_context(), Path.cwd())
 
-    def ask() -> bool:
-        return yes or click.confirm("Restore?", abort=True, err=True)
+    def ask() -> None:
+        if not yes:
+            click.confirm("Restore?", abort=True, err=True)
 
     with _file_errors():
         asyncio.run(backup.restore(source, password_file, Path.cwd(), ask, click.echo))
@@ -373,8 +378,10 @@ def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool)
         raise click.UsageError("--to is only for owner")
     if to is not None and to.endswith(".json"):
         to = str(Path(to).resolve())
-    file, needs = config.read(path), Needs("the owner", True)
-    replacing = partial(replacement.replace_key, name=name.replace("api", "session"), to=to)
+    file = config.read(path)
+    needs = Needs("the owner", has_account=True)
+    key_name = "session" if name == "api" else name
+    replacing = partial(replacement.replace_key, name=key_name, to=to)
     start(file.connection, Mode(yes, dry_run), needs, lambda run: replacing(run, file))
     if not dry_run:
         file = config.read(path)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -201,12 +202,15 @@ class Config:
     @property
     def connection(self) -> Connection:
         is_published = self.platform is not None and "://" in self.platform
-        is_file = self.account.endswith(".json")
+        records = self.platform if is_published else self.records
+        account = self.account
+        if account.endswith(".json"):
+            account = str(self.path.parent / account)
         return Connection(
-            node_urls(self.rpc_url),
-            self.chain_id,
-            str(self.platform if is_published else self.records),
-            str(self.path.parent / self.account) if is_file else self.account,
+            urls=node_urls(self.rpc_url),
+            chain_id=self.chain_id,
+            deployments=str(records),
+            account=account,
         )
 
 
@@ -228,7 +232,7 @@ def read(path: Path) -> Config:
     account = check(text_in, document, "account")
     reporters = check(_reporters, document)
     cluster, gpus, manifest = _cluster(document, folder, problems)
-    public_urls = (chain_id and check(_public_urls, document, chain_id)) or {}
+    public_urls = check(_public_urls, document, chain_id) or {}
     stablecoin = check(parse_address, document.get("stablecoin"), "stablecoin")
     roles = _roles(document, problems)
     sales = _sales(document.get("sell", []), folder, problems)
@@ -270,19 +274,29 @@ def variable_of(service: str, setting: str) -> str:
 def _settings(document: Mapping[str, Any], service: str, problems: Problems) -> dict[str, str]:
     """Parse a service's section. Its keys are in camel case: `creditUsd6` for CREDIT_USD6."""
     table = problems.check(_table, document, service) or {}
-    names = SERVICES[service].settings.model_fields.keys() - _DERIVED
-    known = {to_camel(name): name for name in names}
-    check_keys(table, {*known, *["publicUrl"] * (service in _PUBLIC)}, f"[{service}]", problems.add)
-    if "port" in table and not (type(table["port"]) is int and 1 <= table["port"] <= 65_535):
+    fields = SERVICES[service].settings.model_fields
+    known = {to_camel(name): name for name in fields.keys() - _DERIVED}
+    allowed = set(known)
+    if service in _PUBLIC:
+        allowed.add("publicUrl")
+    check_keys(table, allowed, f"[{service}]", problems.add)
+    if "port" in table and not _is_port(table["port"]):
         problems.add(Malformed(f"port in [{service}]", table["port"], "1 to 65535, without quotes"))
-    for key in sorted((table.keys() & known.keys()) - {"port"}):
-        if SERVICES[service].settings.model_fields[known[key]].annotation is int:
+    for key in sorted(table.keys() & known.keys()):
+        if key != "port" and fields[known[key]].annotation is int:
             table[key] = problems.check(_whole_number, table[key], f"{key} in [{service}]")
-    return {
-        known[key]: ",".join(map(str, value)) if isinstance(value, list) else str(value)
-        for key, value in table.items()
-        if key in known
-    }
+    return {known[key]: _variable_text(value) for key, value in table.items() if key in known}
+
+
+def _is_port(value: object) -> bool:
+    return type(value) is int and 1 <= value <= 65_535
+
+
+def _variable_text(value: object) -> str:
+    """Format a setting as the value of an environment variable."""
+    if isinstance(value, list):
+        return ",".join(map(str, value))
+    return str(value)
 
 
 def _whole_number(value: object, name: str) -> int:
@@ -304,38 +318,49 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
     if not isinstance(tables, list) or not all(isinstance(table, dict) for table in tables):
         problems.add(InvalidInput("sell must be a list of tables: write [[sell]]"))
         return ()
-    check = problems.check
     sales = []
     prices: dict[str, tuple[Price, int | None]] = {}
     slots_by_url: dict[str, int] = {}
     for table in tables:
-        check_keys(table, _SALE_KEYS, "[[sell]]", problems.add)
-        url = check(server_url, check(text_in, table, "url"))
-        models = check(_texts, table, "models", True)
-        gpus = check(_texts, table, "gpus", False)
-        price = check(Price, check(_dollars, table, "input"), check(_dollars, table, "output"))
-        key_file = check(text_in, table, "apiKeyFile") if "apiKeyFile" in table else None
-        cached = check(_cached_price, table.get("cachedInput"), price)
-        slots = check(parse_slots, table.get("slots"))
-        if not (url and models and price):
+        sale = _sale(table, folder, problems)
+        if sale is None:
             continue
-        for model in models:
-            if prices.setdefault(model, (price, cached)) != (price, cached):
+        price = (sale.price, sale.cached_input)
+        for model in sale.models:
+            first_price = prices.setdefault(model, price)
+            if price != first_price:
                 problems.add(InvalidInput(f"the model {model!r} has two prices: keep one"))
-        if slots and slots_by_url.setdefault(url, slots) != slots:
-            problems.add(InvalidInput(f"{host_of(url)} has two numbers of slots: keep one"))
-        sales.append(
-            Sale(
-                url=url,
-                models=models,
-                price=price,
-                api_key_file=folder / key_file if key_file else None,
-                gpus=gpus or (),
-                cached_input=cached,
-                slots=slots,
-            )
-        )
+        if sale.slots:
+            first_slots = slots_by_url.setdefault(sale.url, sale.slots)
+            if sale.slots != first_slots:
+                host = host_of(sale.url)
+                problems.add(InvalidInput(f"{host} has two numbers of slots: keep one"))
+        sales.append(sale)
     return tuple(sales)
+
+
+def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | None:
+    """Parse one `[[sell]]` section. Return None if its URL, models or price are invalid."""
+    check = problems.check
+    check_keys(table, _SALE_KEYS, "[[sell]]", problems.add)
+    url = check(server_url, check(text_in, table, "url"))
+    models = check(partial(_texts, is_required=True), table, "models")
+    gpus = check(_texts, table, "gpus")
+    price = check(Price, check(_dollars, table, "input"), check(_dollars, table, "output"))
+    key_file = check(text_in, table, "apiKeyFile") if "apiKeyFile" in table else None
+    cached = check(_cached_price, table.get("cachedInput"), price)
+    slots = check(parse_slots, table.get("slots"))
+    if not (url and models and price):
+        return None
+    return Sale(
+        url=url,
+        models=models,
+        price=price,
+        api_key_file=folder / key_file if key_file else None,
+        gpus=gpus or (),
+        cached_input=cached,
+        slots=slots,
+    )
 
 
 def _cached_price(value: object, price: Price) -> int:
@@ -366,14 +391,16 @@ def _notify(table: object) -> Notify:
     return Notify(
         destinations=destinations_of(urls),
         heartbeat=parse_heartbeat(table["heartbeat"]) if "heartbeat" in table else None,
-        accounts=[parse_address(text, "accounts") for text in _texts(table, "accounts", False)],
+        accounts=[parse_address(text, "accounts") for text in _texts(table, "accounts")],
         interval_seconds=interval,
     )
 
 
 def _weekly_cap(document: Mapping[str, Any]) -> int:
-    check_keys(table := _table(document, "gas"), {"weeklyCap"}, "[gas]", refuse)
-    if not (millionths := parse_millionths(table.get("weeklyCap"), "weeklyCap")):
+    table = _table(document, "gas")
+    check_keys(table, {"weeklyCap"}, "[gas]", refuse)
+    millionths = parse_millionths(table.get("weeklyCap"), "weeklyCap")
+    if not millionths:
         raise Malformed("weeklyCap", 0, "more than 0 coins. For no refills, remove [gas]")
     return millionths * 10**12
 
@@ -390,22 +417,22 @@ def _cluster(
     if "id" in table:
         check_keys(table, {"id", "gpuManifest"}, "[cluster] with an id", problems.add)
         manifest = check(_manifest, table, folder)
-        return (
-            None,
-            check(gpu_manifests.read, manifest, check(parse_uint, table["id"], "id")),
-            manifest,
-        )
+        cluster_id = check(parse_uint, table["id"], "id")
+        gpus = check(gpu_manifests.read, manifest, cluster_id)
+        return None, gpus, manifest
     cluster = cluster_file.parse(table, folder, problems)
-    return (cluster, cluster.gpus, check(_manifest, table, folder)) if cluster else (None,) * 3
+    if cluster is None:
+        return None, None, None
+    return cluster, cluster.gpus, check(_manifest, table, folder)
 
 
 def _public_urls(document: Mapping[str, Any], chain_id: int) -> dict[str, str]:
-    tables = {name: table for name in _PUBLIC if isinstance(table := document.get(name), dict)}
-    return {
-        name: parse_public_url(table["publicUrl"], chain_id)
-        for name, table in tables.items()
-        if "publicUrl" in table
-    }
+    urls = {}
+    for name in _PUBLIC:
+        table = document.get(name)
+        if isinstance(table, dict) and "publicUrl" in table:
+            urls[name] = parse_public_url(table["publicUrl"], chain_id)
+    return urls
 
 
 def _roles(document: Mapping[str, Any], problems: Problems) -> dict[str, Address]:
@@ -417,7 +444,8 @@ def _roles(document: Mapping[str, Any], problems: Problems) -> dict[str, Address
 
 
 def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
-    for key in sorted(cluster.keys() & {"offering", "issuer"}):
+    if forbidden := cluster.keys() & {"offering", "issuer"}:
+        key = min(forbidden)
         raise InvalidInput(
             f"[cluster] cannot have {key} here: your account is the issuer, and gets the shares",
             value=key,
@@ -428,7 +456,7 @@ def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
 def _reporters(document: Mapping[str, Any]) -> tuple[str, ...]:
     is_published = str(document.get("platform")).endswith(PATH)
     is_required = "cluster" in document and "reporter" not in document and not is_published
-    urls = _texts(document, "reporters", is_required)
+    urls = _texts(document, "reporters", is_required=is_required)
     if not all(url.startswith(("http://", "https://")) for url in urls):
         raise InvalidInput("each of reporters must begin with http:// or https://")
     return urls
@@ -457,7 +485,7 @@ def _table(document: Mapping[str, Any], key: str) -> dict[str, Any]:
     return as_table(document.get(key), key, f"a section, [{key}]")
 
 
-def _texts(table: Mapping[str, Any], key: str, is_required: bool) -> tuple[str, ...]:
+def _texts(table: Mapping[str, Any], key: str, *, is_required: bool = False) -> tuple[str, ...]:
     value = table.get(key, [])
     is_list = isinstance(value, list) and all(isinstance(text, str) for text in value)
     if not is_list or (is_required and not value):

@@ -37,7 +37,8 @@ def adopt_environment(ctx: click.Context, folder: Path) -> None:
     except (OSError, ValueError) as error:
         click.echo(f"warning: {folder / FILE} is not read: {error}", err=True)
         return
-    own = ctx.meta.get(SHELL_VARIABLES, set(os.environ))
-    for name, equals, value in (word.partition("=") for word in words):
-        if name and equals and name not in own:
+    set_by_shell = ctx.meta.get(SHELL_VARIABLES, set(os.environ))
+    for word in words:
+        name, equals, value = word.partition("=")
+        if name and equals and name not in set_by_shell:
             os.environ[name] = value

@@ -49,8 +49,10 @@ _TYPICAL_GAS: Final = 100_000
 
 async def wei_per_gas(client: ChainClient) -> int:
     """Return the gas price to budget with, including a margin for an OP-stack chain's L1 fees."""
-    added = await client.l1_fee(EXAMPLE) + await client.operator_fee(_TYPICAL_GAS)
-    return max((await client.fees()).max_fee + 2 * added // _TYPICAL_GAS, _MIN_WEI_PER_GAS)
+    rollup_fees = await client.l1_fee(EXAMPLE) + await client.operator_fee(_TYPICAL_GAS)
+    margin = 2 * rollup_fees // _TYPICAL_GAS
+    fees = await client.fees()
+    return max(fees.max_fee + margin, _MIN_WEI_PER_GAS)
 
 
 class _Refill(NamedTuple):
@@ -67,10 +69,11 @@ def weekly_cap_gas(services: Collection[str]) -> int:
 
 def needed_gas(services: Collection[str], *, deploys: bool, registers: bool) -> dict[str, int]:
     """Estimate the gas needed for the set-up and for each service's first week."""
-    return {
-        "set-up": (CLUSTER_GAS if registers else JOINING_GAS) + (PLATFORM_GAS if deploys else 0),
-        **{f"{name}, a week": gas for name, gas in WEEKLY_GAS.items() if name in services},
-    }
+    set_up = CLUSTER_GAS if registers else JOINING_GAS
+    if deploys:
+        set_up += PLATFORM_GAS
+    weekly = {f"{name}, a week": gas for name, gas in WEEKLY_GAS.items() if name in services}
+    return {"set-up": set_up, **weekly}
 
 
 async def _lacking(client: ChainClient, config: Config) -> dict[str, tuple[Address, int]]:
@@ -80,8 +83,10 @@ async def _lacking(client: ChainClient, config: Config) -> dict[str, tuple[Addre
     for name, gas in WEEKLY_GAS.items():
         if name in config.services:
             address = address_in(newest_of(config.keys, name))
-            if (held := await client.balance_of(address)) < gas * price // 2:
-                found[name] = address, gas * price - held
+            weekly_wei = gas * price
+            held = await client.balance_of(address)
+            if held < weekly_wei // 2:
+                found[name] = address, weekly_wei - held
     return found
 
 
@@ -92,10 +97,12 @@ def _transfer(name: str, address: Address, wei: int) -> Step:
 async def refill(client: ChainClient, config: Config) -> Plan:
     """Plan top-ups from the owner's account. Each service is filled up to a week's gas, and the gas
     account up to the weekly cap. An account that still has half of that amount is skipped."""
-    steps = [_transfer(name, *lack) for name, lack in (await _lacking(client, config)).items()]
+    lacking = await _lacking(client, config)
+    steps = [_transfer(name, address, wei) for name, (address, wei) in lacking.items()]
     if cap := config.weekly_cap_wei:
         address = address_in(keystore_of(config.keys, "gas"))
-        if (held := await client.balance_of(address)) < cap // 2:
+        held = await client.balance_of(address)
+        if held < cap // 2:
             steps.append(_transfer("gas account", address, cap - held))
     total = coins(sum(step.wei for step in steps))
     return Plan(steps, [f"Your services get {total} coins from your account, for a week's gas."])
@@ -110,16 +117,19 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
     if not (cap := config.weekly_cap_wei):
         return
     signer = find_signer(str(keystore_of(config.keys, "gas")))
-    for name, (address, wei) in (await _lacking(client, config)).items():
+    lacking = await _lacking(client, config)
+    for name, (address, shortfall) in lacking.items():
         refills, nonce, now = await _refills(config, client)
-        # Of two transactions with one nonce, either can be mined.
         unmined = [row for row in refills if (row.account, row.nonce) == (signer.address, nonce)]
         mined = [row for row in refills if row not in unmined]
-        wei = min(wei, cap // PORTIONS, cap - _of_last_week(mined, now))
+        left_this_week = cap - _sum_of_last_week(mined, now)
+        wei = min(shortfall, cap // PORTIONS, left_this_week)
         if wei <= 0 or await client.nonce_of(signer.address, "pending") > nonce:
             return
-        noted = _Refill(signer.address, nonce, max([wei, *(row.wei for row in unmined)]), now)
-        write_private(config.data / REFILLS_FILE, json.dumps([*mined, noted]))
+        # An earlier attempt with this nonce may be mined instead, so log the larger amount.
+        max_wei = max([wei, *(row.wei for row in unmined)])
+        entry = _Refill(account=signer.address, nonce=nonce, wei=max_wei, at=now)
+        write_private(config.data / REFILLS_FILE, json.dumps([*mined, entry]))
         await asyncio.wait_for(signer.send(client, _transfer(name, address, wei)), _MINING_SECONDS)
         say(f"The gas account has sent {coins(wei)} coins to the {name}.")
 
@@ -127,7 +137,7 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
 async def refilled_wei(config: Config, client: ChainClient) -> int:
     """Sum the gas refills of the last seven days. This sum counts against the weekly limit."""
     refills, _, now = await _refills(config, client)
-    return _of_last_week(refills, now)
+    return _sum_of_last_week(refills, now)
 
 
 async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], int, int]:
@@ -138,13 +148,14 @@ async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], 
     now = (await client.block()).time
     nonce = await client.nonce_of(account)
     refills = [_Refill(*row) for row in read_json(path)] if path.exists() else []
-    noted = max((row.nonce + 1 for row in refills if row.account == account), default=0)
-    if nonce > noted:
-        wei = (nonce - noted) * (config.weekly_cap_wei // PORTIONS)
-        refills.append(_Refill(account, nonce - 1, wei, now))
+    logged_count = max((row.nonce + 1 for row in refills if row.account == account), default=0)
+    if nonce > logged_count:
+        # Each transaction that the file lacks counts as a refill of the maximum size.
+        wei = (nonce - logged_count) * (config.weekly_cap_wei // PORTIONS)
+        refills.append(_Refill(account=account, nonce=nonce - 1, wei=wei, at=now))
         write_private(path, json.dumps(refills))
     return refills, nonce, now
 
 
-def _of_last_week(refills: Collection[_Refill], now: int) -> int:
+def _sum_of_last_week(refills: Collection[_Refill], now: int) -> int:
     return sum(row.wei for row in refills if row.at > now - 7 * SECONDS_A_DAY)

@@ -55,8 +55,9 @@ async def grown(
                     f"{file} has {gpu.uuid}, which the agent {known.agent} already measures",
                     value=gpu.uuid,
                 )
-    for gpu in await _seen_by_agent(config, say) if finds else ():
-        listed.setdefault(split_name(gpu.uuid).base, gpu)
+    if finds:
+        for gpu in await _seen_by_agent(config, say):
+            listed.setdefault(split_name(gpu.uuid).base, gpu)
     added = len(listed) - len(config.gpus)
     say(f"{counted(added, 'new GPU')}, and {len(config.gpus):,} that {config.manifest.name} had.")
     return GpuSet(cluster_id, listed.values())

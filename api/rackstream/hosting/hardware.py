@@ -40,7 +40,7 @@ class Hardware:
 
     Attributes:
         agent: The agent's settings that measure them.
-        model, max_watts: What the driver says of them, if it is known.
+        model, max_watts: The GPUs' name and power limit, if the driver reports them.
         left_out: A message for each GPU that could not be read.
     """
 
@@ -51,16 +51,21 @@ class Hardware:
     left_out: Sequence[str] = ()
 
     def manifest(self, cluster_id: int, agent: Address, since: int) -> GpuSet:
-        return GpuSet(
-            ClusterId(cluster_id),
-            (
-                GpuRecord(uuid, agent, since * 1_000, STILL_IN_SERVICE_MS, _SAMPLE_INTERVAL_MS)
-                for uuid in self.uuids
-            ),
+        records = (
+            GpuRecord(
+                uuid=uuid,
+                agent=agent,
+                from_ms=since * 1_000,
+                until_ms=STILL_IN_SERVICE_MS,
+                sample_interval_ms=_SAMPLE_INTERVAL_MS,
+            )
+            for uuid in self.uuids
         )
+        return GpuSet(ClusterId(cluster_id), records)
 
     def figures(self, named: str | None) -> GpuModel:
-        """Return the defaults of the model `named`, or of the found one, at the driver's power."""
+        """Return the default figures of the model `named`, or else of the detected model. The
+        driver's power limit overrides the model's."""
         model = gpu_model_or_guess(named or self.model or "")
         max_watts = self.max_watts or model.max_watts
         return replace(model, max_watts=max_watts, idle_watts=min(model.idle_watts, max_watts))

@@ -47,6 +47,7 @@ class Identity:
         return found
 
     def _read(self, part: str, file: Path, *keys: str) -> bool:
+        """Store the file's value at the path `keys` as `part`. Return whether it could be read."""
         if not file.is_file():
             return False
         try:
@@ -71,7 +72,7 @@ def require_same_machine(
         present = Identity.of(folder / name, saved_config)
         damaged += [file for file in present.damaged if file not in damaged]
         for part, here in present.parts.items():
-            if saved.parts.get(part, here) != here:
+            if part in saved.parts and saved.parts[part] != here:
                 raise ConfigurationError(
                     f"{source} belongs to {part} {saved.parts[part]}, and this folder to {part}"
                     f" {here}. Restore it in an empty folder",

@@ -53,10 +53,8 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
         await _require_gas(run, config)
     await recording.recover(platform)
     await verification.verify(platform, platform.record_path())
-    if await rollout.has_roles(platform):
-        hands_over = config.roles.get("admin", run.address) != run.address
-        if not (hands_over and await platform.authority.has_role(ADMIN_ROLE, run.address)):
-            return
+    if await rollout.has_roles(platform) and not await _must_hand_over(run, config):
+        return
     holders = await _holders(run, config)
     await rollout.choose_stablecoin(platform, config.stablecoin, not config.stablecoin)
     terms = []
@@ -81,6 +79,12 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
         run.asks = False
 
 
+async def _must_hand_over(run: Run, config: Config) -> bool:
+    """Whether this account is still the admin, although `[roles]` names another."""
+    admin = config.roles.get("admin", run.address)
+    return admin != run.address and await run.platform.authority.has_role(ADMIN_ROLE, run.address)
+
+
 async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
     """Choose the account for each platform role. With a real stablecoin, raise DeploymentError if
     any role would go to a key on this machine, or if one key would get all roles."""
@@ -94,7 +98,8 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
         admin = named["admin"]
         holders = set(named.values())
         is_contract = await client.code_at(admin) and not await delegate_of(client, admin)
-        if own & holders or (len(holders) == 1 and not is_contract):
+        is_single_key = len(holders) == 1 and not is_contract
+        if own & holders or is_single_key:
             raise DeploymentError(
                 "with real money, none of the [roles] may go to a key of this machine, nor all to"
                 f" one key. Name separate accounts or a deployed Safe in {config.path.name}"
@@ -105,8 +110,10 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
 async def _require_gas(run: Run, config: Config) -> None:
     client = run.platform.client
     needs = gas.needed_gas(config.services, deploys=True, registers=config.own_cluster is not None)
-    needed = sum(needs.values()) * await gas.wei_per_gas(client) + (config.weekly_cap_wei or 0)
-    if (held := await client.balance_of(run.address)) < needed:
+    needed = sum(needs.values()) * await gas.wei_per_gas(client)
+    needed += config.weekly_cap_wei or 0
+    held = await client.balance_of(run.address)
+    if held < needed:
         raise InsufficientFunds(
             f"{run.address} has {coins(held)} coins on chain {config.chain_id}, and needs"
             f" {coins(needed)} at the present gas price. Send it some from a faucet",
@@ -120,11 +127,17 @@ async def admit_owner(run: Run, wallet: Address) -> None:
     platform = run.platform
     owner = run.address
     known = await platform.identity.attestation_of(wallet)
-    if await platform.identity.can_receive(wallet) or (known and not known.expires_at):
+    was_revoked = known is not None and not known.expires_at
+    if await platform.identity.can_receive(wallet) or was_revoked:
         return
     person = known.investor_id if known else investor_id_of("owner", wallet)
     attestation = await new_attestation(
-        platform, wallet, person, _NO_COUNTRY, InvestorClass.PROFESSIONAL, _YEAR_SECONDS
+        platform,
+        wallet,
+        investor_id=person,
+        country=_NO_COUNTRY,
+        investor_class=InvestorClass.PROFESSIONAL,
+        seconds=_YEAR_SECONDS,
     )
     terms = attestation_terms(attestation)
     await run.send(
@@ -154,7 +167,10 @@ async def make_api_key(run: Run, config: Config) -> None:
             await have_dollars(run, _TRIAL_USD6)
             await run.send(await payments.deposit(platform, owner, _TRIAL_USD6), again=True)
         until = await platform.now() + _YEAR_SECONDS
-        await run.send(await payments.authorise(platform, owner, key, gateway, _TRIAL_USD6, until))
+        plan = await payments.authorise(
+            platform, owner, key=key, gateway=gateway, limit_usd6=_TRIAL_USD6, until=until
+        )
+        await run.send(plan)
     if not path.exists() and not run.mode.dry_run:
         secret = accounts.unlock("session", keystore_of(config.keys, "session"))
         write_private(path, ApiKey(owner, secret).text() + "\n")
@@ -173,6 +189,7 @@ async def is_revoked(platform: Platform, owner: Address, key: Address) -> bool:
 
 
 async def have_dollars(run: Run, usd6: int) -> None:
+    """Mint test dollars until the account has `usd6`."""
     held = await run.platform.stablecoin.balance_of(run.address)
     if held < usd6:
         await run.send(await mint(run.platform, run.address, run.address, usd6 - held))

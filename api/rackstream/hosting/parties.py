@@ -82,11 +82,14 @@ async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
     if await platform.stablecoin.balance_of(owner) >= bond_usd6:
         return
     if platform.deployment.is_test_money and not run.mode.dry_run:
-        for page in (await config.directory(platform).current("admissions"))[:1]:
+        pages = await config.directory(platform).current("admissions")
+        if pages:
             run.warn("Asking the platform for the bond in test dollars.")
-            await applying.apply(page.url, find_signer(str(config.connection.account)), "dollars")
+            signer = find_signer(str(config.connection.account))
+            await applying.apply(pages[0].url, signer, "dollars")
             await platform.client.catch_up()
-    if (held := await platform.stablecoin.balance_of(owner)) < bond_usd6:
+    held = await platform.stablecoin.balance_of(owner)
+    if held < bond_usd6:
         raise InsufficientFunds(
             f"{owner} has {price(held)}, and needs {price(bond_usd6)} for the reporter's bond",
             value=held,
@@ -100,10 +103,12 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
     members = [member.address for member in known.members]
-    others = [await read_operator(platform, account) for account in await ever_registered(platform)]
-    new = [
-        entry.address for entry in others if entry.key and not (entry.is_member or entry.exit_at)
-    ]
+    new = []
+    for account in await ever_registered(platform):
+        operator = await read_operator(platform, account)
+        is_registered = operator.key and not operator.exit_at
+        if is_registered and not operator.is_member:
+            new.append(operator.address)
     if not new:
         return [] if members else ["Reporters join with `rackstream init --as reporter`."]
     return [
@@ -136,7 +141,9 @@ async def operator_steps(run: Run, config: Config) -> list[str]:
             )
     status = (await platform.cluster(cluster_id)).status
     if status in NOT_LIVE:
-        command = f"rackstream cluster go-live {cluster_id}{' --certificate DOCUMENT' * is_offered}"
+        command = f"rackstream cluster go-live {cluster_id}"
+        if is_offered:
+            command += " --certificate DOCUMENT"
         steps.append(f"When the GPUs are in force and `serve` runs, the {party} runs `{command}`.")
     elif status is not ClusterStatus.LIVE:
         steps.append(f"The cluster is {status.name.lower()}, so it sells nothing.")
@@ -155,7 +162,7 @@ async def appointment(platform: Platform, cluster_id: int, account: str) -> str:
 
 
 async def _may_replace_gpus(platform: Platform, config: Config) -> bool:
-    """Whether the cluster has GPUs, and no reporter shows that the manifest lists all of them."""
+    """Whether the manifest may omit registered GPUs. If no reporter answers, assume it does."""
     cluster_id = config.gpus.cluster_id
     spec, from_epoch = await platform.registry.spec_at(cluster_id, UINT32_MAX)
     if not any(spec.gpu_set_root):
@@ -193,7 +200,13 @@ async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:
 
         if await platform.authority.has_role(roles.KYC_PROVIDER_ROLE, key.address):
             page = f"{urls['web']}/ready"
-            wanted = Announcement("admissions", key.address, 0, page, await platform.now())
+            wanted = Announcement(
+                service="admissions",
+                signer=key.address,
+                cluster_id=0,
+                url=page,
+                number=await platform.now(),
+            )
             await directory.announce(wanted, sign)
     if "gateway" in urls:
         signed = await joining.announce(run, directory, "gateway", urls["gateway"], cluster_id)

@@ -131,14 +131,14 @@ class Postgres:
         own = address_bytes(account)
         if keeps_rows:
             self._execute(database, "update identity set account = %s returning 1", own)
-        for (other,) in self._execute(
-            database, "select account from identity where account <> %s", own
-        ):
-            name = f"{database}_{other.hex()}"
-            with self._connect("postgres") as connection:
-                connection.execute(f"alter database {database} rename to {name}".encode())
-            return name
-        return None
+        others = self._execute(database, "select account from identity where account <> %s", own)
+        if not others:
+            return None
+        (other,) = others[0]
+        name = f"{database}_{other.hex()}"
+        with self._connect("postgres") as connection:
+            connection.execute(f"alter database {database} rename to {name}".encode())
+        return name
 
     def _connect(self, database: str) -> psycopg.Connection[Any]:
         return psycopg.connect(self.url(database).replace("+psycopg", ""), autocommit=True)

@@ -94,9 +94,7 @@ async def write_fleet(
     now = await run.platform.now()
     known = {signed.quote.model: signed for signed in fleet_file.read_quotes(config.fleet)}
     quotes: dict[str, SignedQuote] = {}
-    upstreams: dict[str, dict[str, Any]] = {}
-    stated_slots = {sale.url: sale.slots for sale in config.sales if sale.slots}
-    for sale, server in servers:
+    for sale, _ in servers:
         for model, term in zip(sale.models, describe(sale), strict=True):
             wanted = Quote(
                 cluster_id=ClusterId(cluster_id),
@@ -112,6 +110,20 @@ async def write_fleet(
                 signature = run.sign(message.typed_data(), term)
                 known[model] = SignedQuote(wanted, run.address, signature)
             quotes[model] = known[model]
+    upstreams = _upstreams(config, cluster_id, servers)
+    if not run.mode.dry_run:
+        # The servers' URLs can contain secrets, so the folder must be private.
+        config.data.mkdir(mode=0o700, exist_ok=True)
+        fleet_file.put_all(config.fleet, quotes.values(), upstreams.values())
+
+
+def _upstreams(
+    config: Config, cluster_id: int, servers: list[tuple[Sale, Server]]
+) -> dict[str, dict[str, Any]]:
+    """Build the fleet file's entry for each model server, keyed by its URL."""
+    upstreams: dict[str, dict[str, Any]] = {}
+    stated_slots = {sale.url: sale.slots for sale in config.sales if sale.slots}
+    for sale, server in servers:
         slots = stated_slots.get(sale.url, server.slots)
         entry = replace(server, cluster_id=cluster_id, slots=slots, gpus=sale.gpus).to_json()
         if sale.api_key_file:
@@ -122,16 +134,15 @@ async def write_fleet(
             models = earlier["models"] | entry["models"]
             entry = earlier | entry | {"models": models, "templateTokens": max(sizes)}
         upstreams[sale.url] = entry
-    if not run.mode.dry_run:
-        # The servers' URLs can contain secrets, so the folder must be private.
-        config.data.mkdir(mode=0o700, exist_ok=True)
-        fleet_file.put_all(config.fleet, quotes.values(), upstreams.values())
+    return upstreams
 
 
 async def _is_current(run: Run, signed: SignedQuote, wanted: Quote) -> bool:
+    """Whether a quote has the wanted terms, is recent, and was signed by this account."""
     old = signed.quote
-    same = replace(wanted, valid_from=old.valid_from, valid_until=old.valid_until)
-    if old != same or old.valid_from + _RENEW_SECONDS < wanted.valid_from:
+    has_same_terms = old == replace(wanted, valid_from=old.valid_from, valid_until=old.valid_until)
+    needs_renewal = old.valid_from + _RENEW_SECONDS < wanted.valid_from
+    if needs_renewal or not has_same_terms:
         return False
     message = await quote_message(run.platform, run.address, old)
     try:

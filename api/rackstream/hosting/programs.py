@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 import time
-from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -65,13 +64,18 @@ def program_of(config: Config, name: str, database_url: str | None) -> Program:
     if database_url is not None:
         settings["database_url"] = database_url
     variables = {variable_of(name, setting): value for setting, value in settings.items()}
+
+    def is_ready() -> bool:
+        # A service without a port cannot be asked.
+        return name not in urls or is_answering(f"{urls[name]}/livez")
+
     return Program(
         name=name,
         command=[sys.executable, "-m", f"rackstream.{SERVICES[name].module}"],
         # A service's own variable outranks the file, so that secrets can stay out of it.
         environment={**variables, **os.environ},
         log=config.data / "logs" / f"{name}.log",
-        is_ready=partial(is_answering, f"{urls[name]}/livez") if name in urls else lambda: True,
+        is_ready=is_ready,
         ready_seconds=_READY_SECONDS,
         directory=config.path.parent,
     )
@@ -97,39 +101,49 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
     if config.listed is not None:
         settings["cluster_id"] = str(config.gpus.cluster_id)
     is_published = config.platform is None and "web" in config.public_urls
-    if platform_url := urls["web"] if is_published else config.platform_file:
+    platform_url = urls["web"] if is_published else config.platform_file
+    if platform_url:
         settings |= {"platform_url": platform_url, "rpc_url": config.rpc_url}
     if "web" in urls:
         settings["origins"] = public["web"]
     if "admissions" in urls:
         settings["admissions_url"] = urls["admissions"]
-    if (following := newest_of(config.keys, name)) != keystore:
+    following = newest_of(config.keys, name)
+    if following != keystore:
         # A key that is being replaced gets no more coins.
         settings["transmitter_keystore"] = str(following)
         settings["transmitter_keystore_password_file"] = str(password_file_of(following))
-    if (restored := config.data / RESTORED_FILE).exists():
+    restored = config.data / RESTORED_FILE
+    if restored.exists():
+        settings["restored_at"] = str(int(restored.read_text(encoding="utf-8")))
         # Start above all earlier sequence numbers: an agent signs less than a batch per ms.
-        second = int(restored.read_text(encoding="utf-8"))
-        settings |= {"restored_at": str(second), "first_sequence": str(int(time.time() * 1_000))}
+        settings["first_sequence"] = str(int(time.time() * 1_000))
     if name == "gateway" and (origins := _page_origins(config, public)):
         settings["cors_origins"] = ",".join(origins)
     if name == "web" and "gateway" in urls:
         settings["gateway_url"] = public["gateway"]
     if name == "keeper" and config.platform is None:
         settings["turn_s"] = "0"
-    if config.services[name].get("source") == "push":
-        settings["gpus"] = ",".join(gpu.uuid for gpu in config.gpus)
-    if config.services[name].get("source") == "self-made":
-        settings |= {
-            "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),
-            "silent_until_ms": str(int(time.time() * 1_000)),
-            "loop": "true",
-        }
-        if config.own_cluster is not None:
-            settings["idle_watts"] = str(config.cluster.spec["gpuIdlePowerWatts"])
-            settings["peak_watts"] = str(config.cluster.spec["gpuMaxPowerWatts"])
+    settings |= _source_settings(config, config.services[name].get("source"))
     known = SERVICES[name].settings.model_fields
     return {setting: value for setting, value in settings.items() if setting in known}
+
+
+def _source_settings(config: Config, source: str | None) -> dict[str, str]:
+    """Derive the settings that an agent's source of samples needs from the cluster."""
+    if source == "push":
+        return {"gpus": ",".join(gpu.uuid for gpu in config.gpus)}
+    if source != "self-made":
+        return {}
+    settings = {
+        "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),
+        "silent_until_ms": str(int(time.time() * 1_000)),
+        "loop": "true",
+    }
+    if config.own_cluster is not None:
+        settings["idle_watts"] = str(config.cluster.spec["gpuIdlePowerWatts"])
+        settings["peak_watts"] = str(config.cluster.spec["gpuMaxPowerWatts"])
+    return settings
 
 
 def _page_origins(config: Config, public: dict[str, str]) -> list[str]:
@@ -144,11 +158,15 @@ def _page_origins(config: Config, public: dict[str, str]) -> list[str]:
 def setting_of(config: Config, name: str, setting: str) -> str:
     """Return a service's effective setting: from the environment, the file or the default."""
     default = SERVICES[name].settings.model_fields[setting].default
-    stated = config.services.get(name, {}).get(setting, "" if default is None else str(default))
+    default_text = "" if default is None else str(default)
+    stated = config.services.get(name, {}).get(setting, default_text)
     return os.environ.get(variable_of(name, setting), stated)
 
 
 def _url(config: Config, name: str) -> str:
     host = setting_of(config, name, "host")
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104
-    return f"http://{f'[{host}]' if ':' in host else host}:{setting_of(config, name, 'port')}"
+    if ":" in host:
+        host = f"[{host}]"
+    port = setting_of(config, name, "port")
+    return f"http://{host}:{port}"

@@ -94,13 +94,14 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     if to is not None:
         await _require_fit(run, config, find_signer(to).address)
         # Check the passphrase first: assets sent to a locked account would be lost.
-        if keystore := Path(to) if to.endswith(".json") else accounts.keystores().get(to):
+        keystore = Path(to) if to.endswith(".json") else accounts.keystores().get(to)
+        if keystore:
             accounts.unlock(to, keystore)
     elif name == "owner" and config.account != _OWN_KEY:
         raise ConfigurationError("the owner is an account of yours: name the new one with --to")
     run.warn(_TERMS[name])
     if name == "gateway":
-        due = price(await _collect(run, config, 0))
+        due = price(await _collect(run, config, seconds=0))
         run.warn(f"Sales stop first, and {due} are collected. What cannot be collected is lost.")
     if run.mode.dry_run:
         return
@@ -109,9 +110,12 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     run.asks = False
     if name == "owner" and to is None:
         await _require_fit(run, config, ensure_key(config.keys, f"owner{NEXT}"))
-    with paused(config) if name in _RESTARTING else nullcontext():
-        if name == "gateway" and (lost := await _collect(run, config, _COLLECTING_SECONDS)):
-            run.warn(f"warning: {price(lost)} could not be collected")
+    pause = paused(config) if name in _RESTARTING else nullcontext()
+    with pause:
+        if name == "gateway":
+            lost = await _collect(run, config, _COLLECTING_SECONDS)
+            if lost:
+                run.warn(f"warning: {price(lost)} could not be collected")
         for key in (*_FOLLOWERS.get(name, ()), name):
             if key in known - {"owner"}:
                 await _renew(run, config, key)
@@ -132,8 +136,11 @@ async def _require_fit(run: Run, config: Config, new: Address) -> None:
     if config.own_cluster is None and not await platform.authority.is_operator(new, cluster_id):
         step = await appointment(platform, cluster_id, new)
         raise ConfigurationError(f"{new} must be the cluster's operator first. {step}")
-    shares = await (await platform.share(cluster_id)).balance_of(run.address)
-    if shares and config.platform is not None and not await platform.identity.can_receive(new):
+    share = await platform.share(cluster_id)
+    held = await share.balance_of(run.address)
+    # On its own platform, the owner admits the new account during the handover.
+    needs_admission = held > 0 and config.platform is not None
+    if needs_admission and not await platform.identity.can_receive(new):
         raise ConfigurationError(
             f"{new} cannot receive your shares. Ask the platform's KYC provider to admit it, then"
             " run this again"
@@ -141,14 +148,11 @@ async def _require_fit(run: Run, config: Config, new: Address) -> None:
 
 
 async def _renew(run: Run, config: Config, name: str) -> None:
+    """Revoke a key other than the owner's, rescue its coins, and create its successor."""
     keys = config.keys
     old = newest_of(config.keys, name)
     if old.exists():
-        key = address_in(old)
-        payments = run.platform.get(InferencePayments)
-        gateway = keystore_of(keys, "gateway")
-        at = address_in(gateway) if name == "session" and gateway.exists() else key
-        await run.send(Plan.of(payments.step("revoke", key, at, text=f"Revoke the key {key}.")))
+        await _revoke(run, config, name, key=address_in(old))
         if name == "admissions":
             await _renounce(run, str(old))
         # A thief may have taken the coins already.
@@ -158,15 +162,36 @@ async def _renew(run: Run, config: Config, name: str) -> None:
         (keys / API_KEY_FILE).unlink(missing_ok=True)
     if name == "admissions":
         programs.token_file(config).unlink(missing_ok=True)
-    waits = name in ("reporter", "agent") and keystore_of(keys, name).exists()
-    retire(keys, name + NEXT if waits else name)
-    new = ensure_key(keys, name + NEXT if waits else name)
+    has_notice_period = name in ("reporter", "agent") and keystore_of(keys, name).exists()
+    new_name = name + NEXT if has_notice_period else name
+    retire(keys, new_name)
+    new = ensure_key(keys, new_name)
     if name == "agent":
+        _reassign_gpus(config, new)
+
+
+async def _revoke(run: Run, config: Config, name: str, *, key: Address) -> None:
+    """Record on chain that a key is revoked. Only the API key has a gateway; for other keys, the
+    key's own address takes that place."""
+    payments = run.platform.get(InferencePayments)
+    keystore = keystore_of(config.keys, "gateway")
+    has_gateway = name == "session" and keystore.exists()
+    gateway = address_in(keystore) if has_gateway else key
+    await run.send(Plan.of(payments.step("revoke", key, gateway, text=f"Revoke the key {key}.")))
+
+
+def _reassign_gpus(config: Config, new_agent: Address) -> None:
+    """Give this machine's GPUs a new agent in the manifest."""
+    old_agents = {gpu.agent for gpu in config.gpus}
+    if len(old_agents) > 1:
         # The agents of other machines stay.
-        agents = {gpu.agent for gpu in config.gpus}
-        own = set(map(address_in, keys.rglob("agent*.json"))) if len(agents) > 1 else agents
-        gpus = (replace(gpu, agent=new) if gpu.agent in own else gpu for gpu in config.gpus)
-        gpu_manifests.write(config.manifest, GpuSet(config.gpus.cluster_id, gpus))
+        old_agents = set(map(address_in, config.keys.rglob("agent*.json")))
+    gpus = []
+    for gpu in config.gpus:
+        if gpu.agent in old_agents:
+            gpu = replace(gpu, agent=new_agent)
+        gpus.append(gpu)
+    gpu_manifests.write(config.manifest, GpuSet(config.gpus.cluster_id, gpus))
 
 
 async def _renounce(run: Run, account: str) -> None:
@@ -182,9 +207,12 @@ async def _renounce(run: Run, account: str) -> None:
 
 
 async def _sweep(run: Run, account: str, to: Address) -> None:
+    """Send an account's coins to `to`, except for the fee."""
     client = run.platform.client
     signer = find_signer(account)
-    wei = await client.balance_of(signer.address) - _TRANSFER_GAS * await gas.wei_per_gas(client)
+    held = await client.balance_of(signer.address)
+    fee = _TRANSFER_GAS * await gas.wei_per_gas(client)
+    wei = held - fee
     if wei > 0:
         await signer.send(client, Step(to, b"", "", wei=wei))
         run.warn(f"Sent {coins(wei)} coins from {signer.address} to {to}.")
@@ -192,39 +220,10 @@ async def _sweep(run: Run, account: str, to: Address) -> None:
 
 async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     """Transfer the owner's shares, dollars, roles and coins to a new account. Safe to repeat."""
-    platform = run.platform
-    old = run.address
-    authority = platform.authority
-    grants = []
-    renouncements = []
     new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
     if config.platform is None and config.own_cluster is not None:
         await admit_owner(run, new)
-    held = [roles.KYC_PROVIDER_ROLE, roles.REPLACEMENT_ROLE, *ROLES.values()]
-    tokens: list[tuple[Stablecoin | ClusterShare, str]] = [(platform.stablecoin, "dollars")]
-    if config.listed is not None:
-        held.insert(0, roles.over(roles.OPERATOR, config.gpus.cluster_id))
-        tokens.insert(0, (await platform.share(config.gpus.cluster_id), "shares"))
-    for role in held:
-        is_held, delay = await authority.read("hasRole", role, old)
-        if is_held and not await authority.has_role(role, new):
-            grants.append(authority.encode("grantRole", role, new, delay))
-        if is_held:
-            renouncements.append(authority.encode("renounceRole", role, old))
-    steps = []
-    for token, what in tokens:
-        if amount := await token.balance_of(old):
-            steps.append(token.step("transfer", new, amount, text=f"Move your {what} to {new}."))
-    if (
-        config.platform is None
-        and config.stablecoin is None
-        and await (coin := platform.contract("TestUsd")).read("owner") == old
-    ):
-        steps.append(coin.step("configureMinter", new, UINT256_MAX, text=f"Let {new} mint."))
-    if renouncements:
-        calls = grants + renouncements
-        steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
-    await run.send(Plan(steps))
+    await run.send(await _plan_handover(run, config, new))
     await _sweep(run, str(config.connection.account), new)
     text = config.path.read_text(encoding="utf-8")
     account = line("account", to or _OWN_KEY)
@@ -233,6 +232,38 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
         retire(config.keys, f"owner{NEXT}")
         add_profile(read(config.path), earlier=config)
     retire(config.keys, "owner")
+
+
+async def _plan_handover(run: Run, config: Config, new: Address) -> Plan:
+    """Plan to move the shares, dollars and roles that the owner still has to `new`."""
+    platform = run.platform
+    old = run.address
+    authority = platform.authority
+    possible_roles = [roles.KYC_PROVIDER_ROLE, roles.REPLACEMENT_ROLE, *ROLES.values()]
+    tokens: list[tuple[Stablecoin | ClusterShare, str]] = [(platform.stablecoin, "dollars")]
+    if config.listed is not None:
+        possible_roles.insert(0, roles.over(roles.OPERATOR, config.gpus.cluster_id))
+        tokens.insert(0, (await platform.share(config.gpus.cluster_id), "shares"))
+    grants = []
+    renouncements = []
+    for role in possible_roles:
+        is_held, delay = await authority.read("hasRole", role, old)
+        if is_held and not await authority.has_role(role, new):
+            grants.append(authority.encode("grantRole", role, new, delay))
+        if is_held:
+            renouncements.append(authority.encode("renounceRole", role, old))
+    steps = []
+    for token, noun in tokens:
+        if amount := await token.balance_of(old):
+            steps.append(token.step("transfer", new, amount, text=f"Move your {noun} to {new}."))
+    if config.platform is None and config.stablecoin is None:
+        coin = platform.contract("TestUsd")
+        if await coin.read("owner") == old:
+            steps.append(coin.step("configureMinter", new, UINT256_MAX, text=f"Let {new} mint."))
+    if renouncements:
+        calls = grants + renouncements
+        steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
+    return Plan(steps)
 
 
 async def _collect(run: Run, config: Config, seconds: int) -> int:
@@ -266,7 +297,9 @@ async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool
     payments = run.platform.get(InferencePayments)
     keystore = keystore_of(config.keys, "gateway")
     dues, _ = await store.due(_CHANNELS_CHECKED)
-    for payer, key in {(due.payer, due.key) for due in dues} if keystore.exists() else ():
+    if not keystore.exists():
+        return False
+    for payer, key in {(due.payer, due.key) for due in dues}:
         if await payments.collectable_usd6(payer, key, address_in(keystore)):
             return True
     return False

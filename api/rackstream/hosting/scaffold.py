@@ -41,6 +41,7 @@ from rackstream.hosting.keystores import ensure_key, write_private
 from rackstream.hosting.own_platform import require_test_network
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls, open_platform
+from rackstream.kit.cli.needs import Check
 from rackstream.kit.processes import is_listening
 from rackstream.types import UINT32_MAX, Address
 
@@ -101,10 +102,16 @@ class Answers:
         """The services to run. The first one gets the public URL."""
         if self.party == "node":
             return ["agent"]
-        if self.party != "operator":
-            return ["web", "keeper", "admissions"] if self.party == "founder" else ["reporter"]
-        names = [*["gateway"] * bool(self.model_servers), "agent", "keeper", "web"]
-        return [*names, "reporter"] if self.is_own else names
+        if self.party == "founder":
+            return ["web", "keeper", "admissions"]
+        if self.party == "reporter":
+            return ["reporter"]
+        names = ["agent", "keeper", "web"]
+        if self.model_servers:
+            names.insert(0, "gateway")
+        if self.is_own:
+            names.append("reporter")
+        return names
 
 
 @dataclass(frozen=True)
@@ -129,13 +136,13 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
     servers = [discover(url, api_key) for url in answers.model_servers]
     found = await _find_gpus(answers, chain, say) if "agent" in services else None
-    own_account = answers.account and accounts.find_signer(answers.account).address
+    own_account = accounts.find_signer(answers.account).address if answers.account else None
 
     keys = folder / "keys"
     if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
         raise ConfigurationError(f"{folder / _MANIFEST} is of another set-up: use another folder")
     if answers.party == "node" and found is not None:
-        _create_node(path, answers, chain, found, say)
+        _create_node(path, answers, chain, found=found, say=say)
         return
     owner = own_account or ensure_key(keys, "owner")
     addresses = {name: ensure_key(keys, name) for name in [*services, "gas"] if name != "web"}
@@ -145,10 +152,11 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         manifest = found.manifest(chain.cluster_id, addresses["agent"], since)
         gpu_manifests.write(folder / _MANIFEST, manifest)
         written += f", {_MANIFEST} ({counted(len(manifest), 'GPU')})"
-    cap_wei = -(-gas.weekly_cap_gas(services) * chain.wei_per_gas // 10**15) * 10**15
+    cap_wei = _weekly_cap_wei(answers, chain)
+    party_lines = _cluster_lines(answers, found) if found else _role_lines(answers)
     lines = [
         *_top_lines(answers, folder, chain.chain_id),
-        *(_cluster_lines(answers, found) if found else _role_lines(answers)),
+        *party_lines,
         *_sale_lines(answers, folder, servers),
         *_service_lines(answers, found),
         "[gas]",
@@ -163,11 +171,26 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     if servers and not (answers.is_own or chain.deployment.is_test_money):
         say(f"warning: {NO_LOCKS}.")
     say(f"Other commands now use this chain and account: the profile {profile}.")
-    registers = found is not None and answers.cluster_id is None
-    by_purpose = gas.needed_gas(services, deploys=answers.is_own, registers=registers).items()
-    needs = {name: amount * chain.wei_per_gas for name, amount in by_purpose} | {"refills": cap_wei}
-    total = sum(needs.values())
-    say(f"\nSend {coins(total * 5 // 4)} coins (ETH) on chain {chain.chain_id} to {owner}.")
+    _print_next_steps(path, answers, chain, owner=owner, say=say)
+
+
+def _weekly_cap_wei(answers: Answers, chain: _Chain) -> int:
+    """Return the default weekly limit on refills, rounded up to a thousandth of a coin."""
+    wei = gas.weekly_cap_gas(answers.services) * chain.wei_per_gas
+    step = 10**15
+    return (wei + step - 1) // step * step
+
+
+def _print_next_steps(
+    path: Path, answers: Answers, chain: _Chain, *, owner: Address, say: Callable[[str], None]
+) -> None:
+    """Tell the user how many coins the owner needs, and what to edit before `apply`."""
+    registers = "agent" in answers.services and answers.cluster_id is None
+    needed_gas = gas.needed_gas(answers.services, deploys=answers.is_own, registers=registers)
+    needs = {purpose: amount * chain.wei_per_gas for purpose, amount in needed_gas.items()}
+    needs["refills"] = _weekly_cap_wei(answers, chain)
+    total_with_margin = sum(needs.values()) * 5 // 4
+    say(f"\nSend {coins(total_with_margin)} coins (ETH) on chain {chain.chain_id} to {owner}.")
     say("It passes the services their part. At today's gas price:")
     for purpose, wei in needs.items():
         say(f"  {purpose:19}{coins(wei)}")
@@ -209,17 +232,18 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
     record = str(folder / "deployments") if answers.is_own else answers.platform
     connection = Connection(urls, chain_id, record)
     apply_url = None
-    if is_joining := not (answers.is_own or answers.reporters):
+    is_joining = not (answers.is_own or answers.reporters)
+    if is_joining:
         apply_url = await join(connection, say, asks=not answers.yes)
-    platform = await open_platform(
-        connection, "none" if answers.is_own or is_joining else "sources", say
-    )
+    check: Check = "none" if answers.is_own or is_joining else "sources"
+    platform = await open_platform(connection, check, say)
     try:
         is_attested = False
         if cluster_id := answers.cluster_id:
             await platform.cluster(cluster_id)
             spec = await spec_at(platform, cluster_id, UINT32_MAX)
-            is_attested = split_name(text_of(bytes(spec["gpuModel"]))).family is not None
+            gpu_model = text_of(bytes(spec["gpuModel"]))
+            is_attested = split_name(gpu_model).family is not None
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
         return _Chain(
@@ -244,8 +268,9 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
     try:
         found = await hardware.find(source)
     except hardware.NoDriver as error:
-        may_pretend = answers.is_own or (answers.cluster_id and chain.deployment.is_test_money)
-        if not may_pretend or answers.party == "node":
+        joins_test_cluster = answers.cluster_id is not None and chain.deployment.is_test_money
+        allows_synthetic = answers.is_own or joins_test_cluster
+        if not allows_synthetic or answers.party == "node":
             raise ConfigurationError(
                 f"no NVIDIA GPU was found ({error.message}). Run this on the GPU machine, or"
                 f" {_OTHER_SOURCES}"
@@ -270,17 +295,19 @@ def _top_lines(answers: Answers, folder: Path, chain_id: int) -> list[str]:
     platform = answers.platform
     if not answers.is_own and "://" not in platform:
         platform = os.path.relpath(Path(platform).expanduser(), folder)
-    reporters = line("reporters", list(answers.reporters), "URLs instead of the published ones")
-    return [
+    lines = [
         "# `rackstream apply` brings the chain in line with this file. `rackstream serve` runs it.",
         line("rpcUrl", answers.rpc_url),
         line("chainId", chain_id),
         line("platform", platform, '"own", or the URL or folder of a platform\'s record'),
-        *[reporters] * (answers.party in ("operator", "node")),
-        line("account", answers.account or _OWNER, "the account that `apply` signs with"),
-        *([line("stablecoin", answers.stablecoin)] if answers.stablecoin else []),
-        "",
     ]
+    if answers.party in ("operator", "node"):
+        reporters = list(answers.reporters)
+        lines.append(line("reporters", reporters, "URLs instead of the published ones"))
+    lines.append(line("account", answers.account or _OWNER, "the account that `apply` signs with"))
+    if answers.stablecoin:
+        lines.append(line("stablecoin", answers.stablecoin))
+    return [*lines, ""]
 
 
 def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
@@ -322,7 +349,9 @@ def _sale_lines(answers: Answers, folder: Path, servers: Sequence[ModelServer]) 
 def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
     yield "# A section for each service to run, with its settings: `logLevel` for LOG_LEVEL."
     taken: list[int] = []
-    for name in [name for name in SERVICES if name in answers.services]:
+    for name in SERVICES:
+        if name not in answers.services:
+            continue
         yield f"[{name}]"
         if name == "agent" and found:
             yield from (line(to_camel(key), value) for key, value in found.agent.items())
@@ -332,8 +361,9 @@ def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
         if name == answers.services[0] and answers.url:
             yield line("publicUrl", answers.url)
         first = SERVICES[name].settings.model_fields["port"].default or _AGENT_PORT
-        taken.append(_free_port(first, taken))
-        yield line("port", taken[-1])
+        port = _free_port(first, taken)
+        taken.append(port)
+        yield line("port", port)
         yield ""
 
 
@@ -352,14 +382,22 @@ def add_profile(
     profile = _profile_of(written)
     own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"
-    names = (f"{stem}-{number}" if number > 1 else stem for number in range(1, len(known) + 2))
-    name = next(name for name in names if replace(known.get(name, profile), apply_url=None) in own)
-    profiles.add(name, replace(profile, apply_url=apply_url or known.get(name, profile).apply_url))
+    # Take the first name that is free, or that already belongs to this set-up.
+    name = stem
+    number = 1
+    while name in known and replace(known[name], apply_url=None) not in own:
+        number += 1
+        name = f"{stem}-{number}"
+    saved = known.get(name, profile)
+    profiles.add(name, replace(profile, apply_url=apply_url or saved.apply_url))
     return name
 
 
 def _profile_of(file: config.Config) -> profiles.Profile:
     connection = file.connection
     return profiles.Profile(
-        file.rpc_url, file.chain_id, connection.deployments, str(connection.account)
+        rpc_url=file.rpc_url,
+        chain_id=file.chain_id,
+        deployments=connection.deployments,
+        account=str(connection.account),
     )

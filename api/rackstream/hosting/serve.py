@@ -18,6 +18,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Final
 
 import httpx
@@ -51,6 +52,7 @@ Say = Callable[[str], None]
 _POLL_SECONDS: Final = 1.0
 _STATUS_SECONDS: Final = 10.0
 _CHAIN_SECONDS: Final = 120.0
+_RETRY_SECONDS: Final = 15.0
 _MAX_LOG_BYTES: Final = 10 * 10**6
 
 
@@ -67,20 +69,23 @@ def serve(config: Config, say: Say) -> None:
 
 def _supervise(config: Config, say: Say) -> None:
     # The agent has its own supervisor: a pause of the other services must not count as downtime.
-    with stopped_by_signals(), Supervisor(say) as measuring:
-        agents: dict[object, Program] = {}
+    with stopped_by_signals(), Supervisor(say) as agent_supervisor:
+        agent: Program | None = None
+        agent_set_up = None
         while True:
             _require_applied(config)
             with _locked(config, "serve.lock", waits=False):
-                if (set_up := _agent_set_up(config)) not in agents:
-                    measuring.release(list(agents.values()))
-                    agents.clear()
+                set_up = _agent_set_up(config)
+                if agent is not None and set_up != agent_set_up:
+                    agent_supervisor.release([agent])
+                    agent = None
+                agent_set_up = set_up
                 with Supervisor(say) as supervisor:
-                    _start(config, supervisor, say, has_agent=bool(agents))
-                    if "agent" in config.services and not agents:
-                        agents[set_up] = programs.program_of(config, "agent", None)
-                        measuring.start_together([agents[set_up]])
-                    watching = _monitor(config, [supervisor, measuring], say)
+                    _start(config, supervisor, say, has_agent=agent is not None)
+                    if "agent" in config.services and agent is None:
+                        agent = programs.program_of(config, "agent", database_url=None)
+                        agent_supervisor.start_together([agent])
+                    watching = _monitor(config, [supervisor, agent_supervisor], say)
                     due = run_stopped_by_signals(watching)
                 for name in due:
                     keystores.retire(config.keys, name)
@@ -93,7 +98,8 @@ def _agent_set_up(config: Config) -> tuple[object, ...]:
     """Snapshot the agent's settings and key. `serve` restarts the agent if the snapshot changes."""
     files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
     settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
-    return repr(settings), *(file.exists() and file.read_bytes() for file in files)
+    contents = {file.name: file.read_bytes() for file in files if file.exists()}
+    return repr(settings), contents
 
 
 @contextmanager
@@ -107,12 +113,21 @@ def paused(config: Config) -> Iterator[None]:
 @contextmanager
 def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
     config.data.mkdir(mode=0o700, exist_ok=True)
+    flags = fcntl.LOCK_EX if waits else fcntl.LOCK_EX | fcntl.LOCK_NB
     with (config.data / name).open("a") as file:
         try:
-            fcntl.flock(file, fcntl.LOCK_EX if waits else fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(file, flags)
         except BlockingIOError:
             raise ConfigurationError(f"another command uses {config.data}: wait for it") from None
         yield
+
+
+def _is_pause_requested(config: Config) -> bool:
+    try:
+        with _locked(config, "pause.lock", waits=False):
+            return False
+    except ConfigurationError:
+        return True
 
 
 def systemd_unit(config: Config) -> str:
@@ -123,7 +138,8 @@ def systemd_unit(config: Config) -> str:
     """
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)
-    if not (file := config.path.with_name(environment.FILE)).exists():
+    file = config.path.with_name(environment.FILE)
+    if not file.exists():
         keystores.write_private(file, environment.describe_environment())
     return f"""\
 [Unit]
@@ -146,7 +162,9 @@ WantedBy=multi-user.target"""
 def _require_applied(config: Config) -> None:
     needed = [deployments.path_of(config.records, config.chain_id)]
     needed += [keystore_of(config.keys, name) for name in config.signers]
-    for path in [*needed, config.fleet] if "gateway" in config.services else needed:
+    if "gateway" in config.services:
+        needed.append(config.fleet)
+    for path in needed:
         if not path.exists():
             raise ConfigurationError(f"there is no {path} yet: run `rackstream apply` first")
 
@@ -155,38 +173,52 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
     """Start all services but the agent."""
     urls = programs.urls_of(config)
     local = programs.embedded(config)
-    for name in urls.keys() - {"agent"} if has_agent else urls:
-        host, port = (programs.setting_of(config, name, key) for key in ("host", "port"))
-        if ":" not in host:
-            remedy = f"stop it, or change port in [{name}] of {config.path.name}"
-            require_free(f"the {name}", int(port), remedy, host)
+    starting = urls.keys() - {"agent"} if has_agent else urls.keys()
+    for name in starting:
+        _require_free_port(config, name)
     postgres = programs.postgres_of(config)
     if local:
         supervisor.start(postgres)
     for name in config.services.keys() - {"web"}:
         account = address_in(keystore_of(config.keys, name))
-        folder = config.data / name
         # Vouchers and samples are bound to their key.
-        if name in local and (
-            old := postgres.hand_over(name, account, keeps_rows=name != "gateway")
-        ):
-            say(f"The gateway has a new key. The old one's receipts stay in the database {old}.")
-        owner = folder / "account"
-        if owner.exists() and (earlier := owner.read_text(encoding="utf-8")) != account:
-            folder.rename(folder.with_name(f"{name}-{earlier}"))
-        if not owner.exists():
-            folder.mkdir(exist_ok=True)
-            keystores.write_private(owner, account)
-    supervisor.start_together(
-        [
-            programs.program_of(config, name, postgres.url(name) if name in local else None)
-            for name in config.services
-            if name != "agent"
-        ]
-    )
+        if name in local:
+            old = postgres.hand_over(name, account, keeps_rows=name != "gateway")
+            if old:
+                say(
+                    f"The gateway has a new key. The old one's receipts stay in the database {old}."
+                )
+        _claim_folder(config.data / name, account)
+    services = []
+    for name in config.services:
+        if name != "agent":
+            database_url = postgres.url(name) if name in local else None
+            services.append(programs.program_of(config, name, database_url))
+    supervisor.start_together(services)
     for name in config.services:
         say(f"{name:11}{urls.get(name, 'is measuring')}")
     say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
+
+
+def _require_free_port(config: Config, name: str) -> None:
+    host = programs.setting_of(config, name, "host")
+    port = programs.setting_of(config, name, "port")
+    is_ipv6 = ":" in host
+    if not is_ipv6:
+        remedy = f"stop it, or change port in [{name}] of {config.path.name}"
+        require_free(f"the {name}", int(port), remedy, host)
+
+
+def _claim_folder(folder: Path, account: str) -> None:
+    """Mark a service's data folder as the account's. First set another account's folder aside."""
+    marker = folder / "account"
+    if marker.exists():
+        earlier = marker.read_text(encoding="utf-8")
+        if earlier == account:
+            return
+        folder.rename(folder.with_name(f"{folder.name}-{earlier}"))
+    folder.mkdir(exist_ok=True)
+    keystores.write_private(marker, account)
 
 
 async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
@@ -203,11 +235,11 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
         if alarms:
             alarms.report(source, findings)
         for subject in dict.fromkeys(finding.subject for finding in findings):
-            own = [finding for finding in findings if finding.subject == subject]
-            now = {finding.remedy for finding in own if finding.remedy}
-            if now != remedies.get(subject, set()):
-                remedies[subject] = now
-                say("\n".join(map(str, own)))
+            group = [finding for finding in findings if finding.subject == subject]
+            current = {finding.remedy for finding in group if finding.remedy}
+            if current != remedies.get(subject, set()):
+                remedies[subject] = current
+                say("\n".join(map(str, group)))
                 has_changed.set()
 
     async def watch_machine() -> None:
@@ -216,19 +248,11 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
             # A file that is being replaced must not end the services.
             with suppress(OSError):
                 _rotate_logs(config)
-            try:
-                found = [*await check_machine(config, is_thorough=False), good("files", "are read")]
-            except (RackstreamError, OSError) as error:
-                found = [bad("files", f"cannot be read: {error}", "`rackstream status` shows why")]
-            tell("machine", found)
+            tell("machine", await _machine_findings(config))
 
     async def watch_chain() -> list[str]:
         while True:
-            refill = good("refill", "works")
-            try:
-                await gas.refill_by_itself(config, platform.client, say)
-            except (RackstreamError, OSError) as error:
-                refill = bad("refill", f"failed: {error}", "`rackstream status` shows why")
+            refill = await _refill_gas(config, platform, say)
             upkeep = good("upkeep", "works")
             try:
                 if due := await successors.find_due(config, platform):
@@ -241,11 +265,10 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
             tell("chain", [*await check_chain(config, platform), refill, upkeep])
             has_changed.clear()
             has_successor = any(config.keys.glob(f"*{keystores.NEXT}.json"))
-            is_waiting = has_successor or any(
-                map(remedies.get, ("refill", "reporters", "reporter"))
-            )
+            is_blocked = any(remedies.get(name) for name in ("refill", "reporters", "reporter"))
+            seconds = _RETRY_SECONDS if has_successor or is_blocked else _CHAIN_SECONDS
             with suppress(TimeoutError):
-                await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
+                await asyncio.wait_for(has_changed.wait(), seconds)
 
     watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
     if alarms:
@@ -259,11 +282,29 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
         await platform.client.close()
 
 
+async def _machine_findings(config: Config) -> list[Finding]:
+    try:
+        findings = await check_machine(config, is_thorough=False)
+    except (RackstreamError, OSError) as error:
+        return [bad("files", f"cannot be read: {error}", "`rackstream status` shows why")]
+    return [*findings, good("files", "are read")]
+
+
+async def _refill_gas(config: Config, platform: Platform, say: Say) -> Finding:
+    try:
+        await gas.refill_by_itself(config, platform.client, say)
+    except (RackstreamError, OSError) as error:
+        return bad("refill", f"failed: {error}", "`rackstream status` shows why")
+    return good("refill", "works")
+
+
 async def _submit_manifest(
     config: Config, platform: Platform, submitted: set[bytes], say: Say
 ) -> None:
     """Submit the GPU manifest to the remote reporters once its GPUs are registered on chain."""
-    urls = config.gpus.root not in submitted and await parties.reporter_urls(platform, config)
+    if config.gpus.root in submitted:
+        return
+    urls = await parties.reporter_urls(platform, config)
     if urls and await parties.has_gpus(platform, config):
         await asyncio.to_thread(gpu_manifests.submit_to_any, urls, config.gpus)
         submitted.add(config.gpus.root)
@@ -284,30 +325,29 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
     """Restart dead processes until a command requests a pause. Meanwhile, submit the GPU manifest
     to the local reporter, and tell the user once the gateway is ready."""
     urls = programs.urls_of(config)
-    measures = "reporter" in urls and config.listed is not None
-    submitted = None
+    submits_manifest = "reporter" in urls and config.listed is not None
+    submitted_version = None
     is_starting = "gateway" in urls
     refusal = ""
     while True:
         for supervisor in supervisors:
             supervisor.check()
-        try:
-            with _locked(config, "pause.lock", waits=False):
-                pass
-        except ConfigurationError:
+        if _is_pause_requested(config):
             say("All services but the agent stop until another command has finished.")
             return
-        if measures and submitted != (version := config.manifest.stat().st_mtime_ns):
+        version = config.manifest.stat().st_mtime_ns if submits_manifest else None
+        if version != submitted_version:
             try:
                 gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
                 await asyncio.to_thread(gpu_manifests.submit, urls["reporter"], gpus, 0)
-                submitted = version
+                submitted_version = version
                 say("The reporter has the list of GPUs.")
             except PeerUnavailable:
                 pass
             except InvalidInput as error:
                 if error.message != refusal:
-                    say(refusal := error.message)
+                    refusal = error.message
+                    say(refusal)
         if is_starting and await asyncio.to_thread(is_answering, f"{urls['gateway']}/readyz"):
             is_starting = False
             say(f"The gateway is selling at {urls['gateway']}/v1.")

@@ -34,6 +34,7 @@ async def examine(config: Config) -> list[Finding]:
         groups = await asyncio.gather(
             check_machine(config), *(check(config, platform) for check in on_chain)
         )
-        return [*(finding for group in groups for finding in group), check_messages(config)]
+        findings = [finding for group in groups for finding in group]
+        return [*findings, check_messages(config)]
     finally:
         await platform.client.close()

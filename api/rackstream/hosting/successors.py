@@ -43,6 +43,7 @@ def ensure_keys(config: Config) -> None:
 
 
 def unlisted_agent(config: Config) -> list[str]:
+    """Return an instruction if the GPU manifest does not name this machine's agent."""
     listed = {gpu.agent for gpu in config.gpus}
     if "agent" in config.services and address_in(newest_of(config.keys, "agent")) not in listed:
         return [f"{config.manifest.name} has another agent's key: `rackstream key replace agent`"]
@@ -65,25 +66,40 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     domain = reporter_registry_domain(config.chain_id, registry.address)
     proof = signer.sign(possession_message(domain, owner, key).typed_data())
     if (await read_operator(platform, owner)).key is not None:
-        await run.send(replace(await reporters.change_key(platform, owner, key, proof), note=None))
+        plan = await reporters.change_key(platform, owner, key, proof)
+        await run.send(replace(plan, note=None))
     elif is_own or config.listed is None:
         bond_usd6 = await registry.read("MINIMUM_BOND_USD6")
-        await (have_dollars(run, bond_usd6) if is_own else have_bond(run, config, bond_usd6))
+        if is_own:
+            await have_dollars(run, bond_usd6)
+        else:
+            await have_bond(run, config, bond_usd6)
         await run.send(await reporters.register(platform, owner, key, proof))
     known = await read_set(platform)
     members = [member.address for member in known.members]
     previous = await registry.read("operatorOf", ensure_key(config.keys, "reporter"))
     # An operator that was left out of a set stays out, unless it is the owner's new account.
     replaces_member = owner != previous and previous in members
-    if is_own and not known.scheduled and (not members or replaces_member):
-        following = [owner if member == previous else member for member in members] or [owner]
-        await run.send(await reporters.schedule_set(platform, owner, following))
+    if is_own and not known.scheduled:
+        if not members:
+            await run.send(await reporters.schedule_set(platform, owner, [owner]))
+        elif replaces_member:
+            next_set = list(members)
+            next_set[members.index(previous)] = owner
+            await run.send(await reporters.schedule_set(platform, owner, next_set))
     if is_own and not members:
         await run.send(await reporters.activate_set(platform, owner))
         return []
-    at = (await read_operator(platform, owner)).next_key_at or (
-        await read_set(platform)
-    ).scheduled_at
+    return await _pending_key_steps(run, config, key)
+
+
+async def _pending_key_steps(run: Run, config: Config, key: str) -> list[str]:
+    """Say when a reporter's key becomes active, or how to get it into a set."""
+    platform = run.platform
+    owner = run.address
+    at = (await read_operator(platform, owner)).next_key_at
+    if not at:
+        at = (await read_set(platform)).scheduled_at
     if at is None and config.listed is None:
         return [f"Send the founder your address, {owner}.", *await reporter_set_steps(platform)]
     if at is None:
@@ -98,7 +114,8 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
     owner = run.address
     authority = platform.authority
     registry = platform.registry
-    if (issuer := await registry.read("issuerOf", cluster_id)) == owner:
+    issuer = await registry.read("issuerOf", cluster_id)
+    if issuer == owner:
         return []
     if not await authority.has_role(roles.REPLACEMENT_ROLE, owner):
         return [f"The issuer is {issuer}. Ask the platform's registrar to replace it with {owner}."]
@@ -107,7 +124,8 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
     if not await authority.read("getSchedule", operation):
         text = f"Give notice that {owner} replaces the issuer {issuer}."
         await run.send(Plan.of(authority.step("schedule", *call, 0, text=text)))
-    if (at := await authority.read("getSchedule", operation)) > await platform.now():
+    at = await authority.read("getSchedule", operation)
+    if at > await platform.now():
         return [
             f"The issuer is still {issuer}. Run `rackstream apply` in the week after {utc(at)}."
         ]
@@ -123,17 +141,21 @@ async def find_due(config: Config, platform: Platform) -> list[str]:
     due = []
     client = platform.client
     if "reporter" in config.services:
-        signer = find_signer(str(keystore := newest_of(config.keys, "reporter")))
+        keystore = newest_of(config.keys, "reporter")
+        signer = find_signer(str(keystore))
         if signer.address not in await platform.oracle.reporters():
             with suppress(ContractReverted):
-                (step,) = (await reporters.activate_set(platform, signer.address)).steps
+                plan = await reporters.activate_set(platform, signer.address)
+                (step,) = plan.steps
                 await signer.send(client, step)
         if keystore.stem.endswith(NEXT) and signer.address in await platform.oracle.reporters():
             due.append("reporter")
-    if (keystore := keystore_of(config.keys, f"agent{NEXT}")).exists():
+    keystore = keystore_of(config.keys, f"agent{NEXT}")
+    if keystore.exists():
         gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
         epoch = epoch_at((await client.block()).time)
         spec, _ = await platform.registry.spec_at(gpus.cluster_id, epoch)
-        if spec.gpu_set_root == gpus.root and address_in(keystore) in {gpu.agent for gpu in gpus}:
+        is_in_force = spec.gpu_set_root == gpus.root
+        if is_in_force and address_in(keystore) in {gpu.agent for gpu in gpus}:
             due.append("agent")
     return due

@@ -63,23 +63,26 @@ async def _reporters(config: Config, platform: Platform) -> list[Finding]:
     await directory.refresh()
     published = directory.reporters
     count = len(directory.members)
+    # Each URL has a mark: a text that its answer must contain.
     if config.reporters:
-        # Their accounts are not known.
+        # The accounts behind the file's URLs are not known, so any reporter is accepted.
         marks = dict.fromkeys((url.rstrip("/") for url in config.reporters), '"reporter"')
     else:
         marks = {url: signer for signer, url in published.items()}
     async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
-        answers = await asyncio.gather(
+        failures = await asyncio.gather(
             *(failure_at(http, url, "reporter", mark) for url, mark in marks.items())
         )
-    answering = answers.count(None)
+    answering = failures.count(None)
     needed = 1 if config.reporters or not count else quorum(count)
     text = f"{len(published)} of the {count} in the set have published a URL; {answering} answer"
-    remedy = (
-        "each reporter needs a publicUrl that answers" if count else "the founder schedules a set"
-    )
-    found = [good("reporters", text) if answering >= needed else bad("reporters", text, remedy)]
-    found += [noted("reporters", redacted(failure)) for failure in answers if failure]
+    if answering >= needed:
+        found = [good("reporters", text)]
+    elif count:
+        found = [bad("reporters", text, "each reporter needs a publicUrl that answers")]
+    else:
+        found = [bad("reporters", text, "the founder schedules a set")]
+    found += [noted("reporters", redacted(failure)) for failure in failures if failure]
     if config.listed is None:
         found += [noted("reporters", step) for step in await reporter_set_steps(platform)]
     if directory.failure:
@@ -102,7 +105,7 @@ async def _report(config: Config, platform: Platform) -> list[Finding]:
 
 
 async def _uptime(config: Config, platform: Platform) -> list[Finding]:
-    """Only the last hour can make this bad, because nobody can mend earlier ones."""
+    """Check the GPUs' uptime. Only the last hour can fail, since earlier ones cannot be mended."""
     hour = await _last_hour(platform, config.gpus.cluster_id)
     if hour is None:
         return []
@@ -121,7 +124,9 @@ async def _uptime(config: Config, platform: Platform) -> list[Finding]:
     if is_down(hour):
         return [bad("uptime", text, "`rackstream agent check`. The next good hour clears this")]
     is_good = all(100 * part >= _GOOD_PERCENT * whole for part, whole in periods.values())
-    return [good("uptime", text) if is_good else noted("uptime", text)]
+    if is_good:
+        return [good("uptime", text)]
+    return [noted("uptime", text)]
 
 
 async def _last_hour(platform: Platform, cluster_id: int) -> ClusterFigures | None:
@@ -154,7 +159,9 @@ async def check_income(config: Config, platform: Platform) -> list[Finding]:
     text = describe_check(check)
     if check.is_warning:
         text += " Holders see this as a warning. `rackstream income import` passes income on."
-    return [(good if check.result is Result.MATCHES else noted)("income", text)]
+    if check.result is Result.MATCHES:
+        return [good("income", text)]
+    return [noted("income", text)]
 
 
 async def _gas_account(config: Config, platform: Platform) -> list[Finding]:

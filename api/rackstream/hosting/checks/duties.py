@@ -34,8 +34,10 @@ async def check_duties(config: Config, platform: Platform) -> list[Finding]:
         reading = await newest_block(platform)
         for account in accounts_of(config):
             for duty in await reader.read(reading, account):
-                result = unchecked if duty.kind is Kind.NOT_CHECKED else noted
-                found.append(result("duties", str(duty)))
+                if duty.kind is Kind.NOT_CHECKED:
+                    found.append(unchecked("duties", str(duty)))
+                else:
+                    found.append(noted("duties", str(duty)))
         if applications := await pending_applications(config):
             found.append(noted("duties", describe_applications(len(applications))))
     except (RackstreamError, OSError, httpx.HTTPError, ValueError) as error:

@@ -54,25 +54,30 @@ async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Fin
     """Check the services, the disk and the backup. If `is_thorough` is false, skip the web server's
     readiness check, because that check sends requests to the chain node."""
     async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
-        services = await asyncio.gather(
-            *(
-                _service(config, http, name, is_thorough or name != "web")
-                for name in config.services
-            )
-        )
+        checks = [_service(config, http, name, is_thorough=is_thorough) for name in config.services]
+        groups = await asyncio.gather(*checks)
+    findings = [finding for group in groups for finding in group]
+    return [*findings, _disk(config), _backup(config)]
+
+
+def _disk(config: Config) -> Finding:
     folder = config.data if config.data.exists() else config.path.parent
-    disk = good("disk", f"{shutil.disk_usage(folder).free / 10**9:,.1f} GB free")
+    free_bytes = shutil.disk_usage(folder).free
     if failure := disk_failure(folder):
-        disk = bad("disk", failure, REMEDIES["disk"])
-    return [*(finding for findings in services for finding in findings), disk, _backup(config)]
+        return bad("disk", failure, REMEDIES["disk"])
+    return good("disk", f"{free_bytes / 10**9:,.1f} GB free")
 
 
-async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: bool) -> list[Finding]:
+async def _service(
+    config: Config, http: httpx.AsyncClient, name: str, *, is_thorough: bool
+) -> list[Finding]:
     if (url := programs.urls_of(config).get(name)) is None:
         return [unchecked(name, f"is not watched: give it a port in [{name}]")]
+    probe = "livez" if name == "web" and not is_thorough else "readyz"
     try:
-        answer = (await http.get(f"{url}/{'readyz' if asks else 'livez'}")).json()
-        if not isinstance(answer, dict) or not answer.keys() & {"isReady", "isAlive"}:
+        answer = (await http.get(f"{url}/{probe}")).json()
+        reports_state = isinstance(answer, dict) and ("isReady" in answer or "isAlive" in answer)
+        if not reports_state:
             remedy = f"read var/logs/{name}.log, and see which program has the port"
             return [bad(name, f"does not report its state at {url}", remedy)]
         samples = await _metrics(http, url) if name in gas.WEEKLY_GAS else []
@@ -93,18 +98,21 @@ async def _metrics(http: httpx.AsyncClient, url: str) -> list[Sample]:
 
 def _failures(config: Config, name: str, failures: Any) -> list[Finding]:
     if not isinstance(failures, dict):
-        failures = {"chain" if name == "web" else name: text for text in failures or ()}
+        # The agent and the web server send a list with at most one failure, which has no name.
+        check_name = "chain" if name == "web" else name
+        failures = {check_name: failures[-1]} if failures else {}
     remedies = REMEDIES if config.own_cluster else REMEDIES | {"fleet": _NOT_LIVE}
     check = f"`rackstream {SERVICES[name].module} check`, and read var/logs/{name}.log"
     return [bad(name, text, remedies.get(key, check)) for key, text in failures.items()]
 
 
 def _ready(name: str, samples: Sequence[Sample]) -> Finding:
-    days = next(
-        (sample.value for sample in samples if sample.name.endswith("_balance_days")), math.inf
-    )
+    balances = (sample.value for sample in samples if sample.name.endswith("_balance_days"))
+    days = next(balances, math.inf)
     ready = f"ready, with gas for {days:,.1f} days" if math.isfinite(days) else "ready"
-    return bad(name, ready, REMEDIES["balance"]) if days < 1 else good(name, ready)
+    if days < 1:
+        return bad(name, ready, REMEDIES["balance"])
+    return good(name, ready)
 
 
 def _gpus(config: Config, answer: Mapping[str, Any]) -> Iterator[Finding]:
@@ -119,10 +127,13 @@ def _gpus(config: Config, answer: Mapping[str, Any]) -> Iterator[Finding]:
     problems += answer["unproven"]
     now_ms = int(time.time() * 1_000)
     own = config.listed.agent_gpus(answer["agent"]) if config.listed else ()
-    listed = sum(gpu.in_service(now_ms, now_ms + 1) for gpu in own)
-    # An agent does not miss GPUs that were gone before its start.
-    absent = max(listed + len(foreign) - answer.get("gpus", math.inf), 0)
-    if extent := absent + len(problems):
+    in_service = [gpu for gpu in own if gpu.in_service(now_ms, now_ms + 1)]
+    # An agent does not report GPUs that were gone before it started, so compare the counts.
+    absent = 0
+    if "gpus" in answer:
+        absent = max(len(in_service) + len(foreign) - answer["gpus"], 0)
+    extent = absent + len(problems)
+    if extent:
         named = [f"{absent} are not found"] if absent else []
         named += problems[:_NAMED_GPUS]
         if more := problems[_NAMED_GPUS:]:
@@ -152,8 +163,10 @@ def _sales(samples: Sequence[Sample]) -> Iterator[Finding]:
         if sample.name == "rackstream_gateway_uncollected_usd6":
             lost = int(sum(other.value for other in samples if "_unpayable_" in other.name))
             text = f"{price(max(int(sample.value) - lost, 0))} are not collected yet"
-            lost_text = f"; {price(lost)} are owed by keys that cannot pay" if lost else ""
-            yield noted("sales", text + lost_text) if lost else good("sales", text)
+            if lost:
+                yield noted("sales", f"{text}; {price(lost)} are owed by keys that cannot pay")
+            else:
+                yield good("sales", text)
         elif sample.name == "rackstream_gateway_server_up":
             server = f"the server at {sample.labels['host']}"
             if sample.value:
@@ -163,15 +176,15 @@ def _sales(samples: Sequence[Sample]) -> Iterator[Finding]:
 
 
 def _backup(config: Config) -> Finding:
-    if not (note := config.data / BACKUP_FILE).exists():
+    note = config.data / BACKUP_FILE
+    if not note.exists():
         return bad("backup", "there is none", "`rackstream backup`")
     at, _, path = note.read_text(encoding="utf-8", errors="replace").partition(" ")
     if not at.isdecimal():
         return bad("backup", f"{note} is damaged", "`rackstream backup`")
     text = f"{path}, of {utc(int(at))}"
-    if any(
-        keystore.stat().st_mtime > note.stat().st_mtime for keystore in config.keys.glob("*.json")
-    ):
+    keystores = config.keys.glob("*.json")
+    if any(keystore.stat().st_mtime > note.stat().st_mtime for keystore in keystores):
         return bad("backup", f"{text}, lacks a newer key", "`rackstream backup`")
     if time.time() - int(at) > _BACKUP_DAYS * SECONDS_A_DAY:
         return bad("backup", f"{text}, is older than {_BACKUP_DAYS} days", "`rackstream backup`")
