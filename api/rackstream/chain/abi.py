@@ -55,6 +55,9 @@ STABLECOIN_ENTRIES = frozenset(
 # ClusterShare's ABI includes the functions of ShareExtension.
 _NOT_CALLED = frozenset({"TestUsd", "ShareExtension"})
 
+_ERROR_SELECTOR: Final = bytes.fromhex("08c379a0")  # Error(string)
+_PANIC_SELECTOR: Final = bytes.fromhex("4e487b71")  # Panic(uint256)
+
 _PANICS = {
     0x01: "assertion failed",
     0x11: "arithmetic overflow or underflow",
@@ -107,7 +110,9 @@ _WORD_BITS: Final = {
 def _decode_word(kind: str, word: bytes) -> Any:
     """Decode one value. For nearly all fields of events, this is ten times as fast as `decode`."""
     bits = _WORD_BITS.get(kind)
-    if bits is None or len(word) != _WORD or (number := int.from_bytes(word)) >> bits:
+    number = int.from_bytes(word)
+    if bits is None or len(word) != _WORD or number >> bits:
+        # The general decoder handles the other types, and rejects values that are out of range.
         return decode((kind,), word)[0]
     if kind == "address":
         return to_address(word[12:])
@@ -182,16 +187,20 @@ def _named(parameter: AbiEntry, value: Any) -> Any:
 
 
 def _all_named(parameters: Sequence[AbiEntry], values: Sequence[Any]) -> tuple[Any, ...]:
-    return _struct(_names(parameters))(map(_named, parameters, values))
+    make = _struct(_names(parameters))
+    return make(map(_named, parameters, values))
 
 
 def _nesting(parameters: Sequence[AbiEntry]) -> _Nesting:
     """Build a function that regroups a flat sequence of decoded words into named structs."""
     make = _struct(_names(parameters))
-    parts: list[Callable[[Iterator[Any]], Any]] = [
-        _nesting(part["components"]) if "components" in part else next for part in parameters
-    ]
-    return lambda words: make([part(words) for part in parts])
+    readers: list[Callable[[Iterator[Any]], Any]] = []
+    for parameter in parameters:
+        if "components" in parameter:
+            readers.append(_nesting(parameter["components"]))
+        else:
+            readers.append(next)
+    return lambda words: make([read(words) for read in readers])
 
 
 def _positional(parameter: AbiEntry, value: Any) -> Any:
@@ -219,11 +228,11 @@ def record_of(kind: type[_Record], struct: Any, /, **others: object) -> _Record:
     fills `price_usd6`. Keyword arguments supply missing fields, or override decoded ones."""
     values = struct if isinstance(struct, Mapping) else struct._asdict()
     by_name = {name.lower(): value for name, value in values.items()}
-    found = {
-        part.name: by_name[key]
-        for part in fields(kind)  # type: ignore[arg-type]
-        if (key := part.name.replace("_", "")) in by_name
-    }
+    found = {}
+    for part in fields(kind):  # type: ignore[arg-type]
+        key = part.name.replace("_", "")
+        if key in by_name:
+            found[part.name] = by_name[key]
     return kind(**{**found, **others})
 
 
@@ -272,9 +281,12 @@ class Function:
     @cached_property
     def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
         """A decoder with a cache. Results with strings or arrays decode slowly, and often recur."""
-        return lru_cache(_ANSWERS_KEPT)(
-            lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
-        )
+
+        @lru_cache(_ANSWERS_KEPT)
+        def decode_answer(answer: bytes) -> tuple[Any, ...]:
+            return _all_named(self.entry["outputs"], decode(self.outputs, answer))
+
+        return decode_answer
 
     @cached_property
     def _nest(self) -> _Nesting:
@@ -316,11 +328,11 @@ class ContractAbi:
 
 def _function(entry: AbiEntry) -> Function:
     return Function(
-        _signature(entry),
-        selector_of(entry),
-        _types(entry["inputs"]),
-        _types(entry["outputs"]),
-        entry,
+        signature=_signature(entry),
+        selector=selector_of(entry),
+        inputs=_types(entry["inputs"]),
+        outputs=_types(entry["outputs"]),
+        entry=entry,
     )
 
 
@@ -341,7 +353,7 @@ def _event(entry: AbiEntry) -> Event:
 def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
     """Return the ABIs of the contracts that services call. Defaults to the newest release."""
     contracts = contract_releases.load(release or contract_releases.newest_name()).contracts
-    abis = {name: one.abi for name, one in contracts.items() if name not in _NOT_CALLED}
+    abis = {name: contract.abi for name, contract in contracts.items() if name not in _NOT_CALLED}
     usd = contracts["TestUsd"].abi
     abis[STABLECOIN] = [entry for entry in usd if entry.get("name") in STABLECOIN_ENTRIES]
     return abis
@@ -369,6 +381,7 @@ def contract_abi(name: str) -> ContractAbi:
 
 @cache
 def _errors() -> Mapping[bytes, tuple[str, tuple[str, ...], tuple[str, ...]]]:
+    """Map each error's selector to its name, its fields' names and their types."""
     table = {}
     for entries in raw_abis().values():
         for entry in entries:
@@ -389,10 +402,11 @@ def decode_revert(data: bytes) -> ContractReverted:
     selector = data[:4]
     body = data[4:]
     try:
-        if selector == bytes.fromhex("08c379a0"):
-            return ContractReverted("Error", {"reason": decode(("string",), body)[0]})
-        if selector == bytes.fromhex("4e487b71"):
-            code = decode(("uint256",), body)[0]
+        if selector == _ERROR_SELECTOR:
+            (reason,) = decode(("string",), body)
+            return ContractReverted("Error", {"reason": reason})
+        if selector == _PANIC_SELECTOR:
+            (code,) = decode(("uint256",), body)
             return ContractReverted("Panic", {"reason": _PANICS.get(code, f"code {code:#x}")})
         if selector in _errors():
             name, names, types = _errors()[selector]
@@ -401,7 +415,8 @@ def decode_revert(data: bytes) -> ContractReverted:
     except DecodingError:
         # A known selector with data that does not match is treated as an unknown error.
         pass
-    return ContractReverted("Unknown" if data else "NoReason", {"data": to_hex(data)})
+    name = "Unknown" if data else "NoReason"
+    return ContractReverted(name, {"data": to_hex(data)})
 
 
 def _shown(value: object) -> object:

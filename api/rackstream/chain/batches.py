@@ -39,8 +39,9 @@ _TURNS: Final = 12
 several: each level of nesting takes one iteration to start, and two to return its result."""
 
 # The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
-# with the length of what it returned, and that. The stack holds the result's length so far.
+# with the length of its output, and the output. The stack holds the result's length so far.
 _START: Final = bytes.fromhex("6000")  # PUSH 0
+_PUSH2: Final = bytes.fromhex("61")
 _COPY_CALLDATA: Final = bytes.fromhex("8239")  # DUP3 CODECOPY
 _CALL: Final = bytes.fromhex("5afa")  # GAS STATICCALL
 _APPEND: Final = bytes.fromhex(
@@ -98,10 +99,10 @@ class RecentBlocks:
         """Return the matching events in `blocks`, or None if they are not cached. After each new
         block, the last `lag_blocks` blocks are fetched again: a lagging node may have omitted
         events."""
-        names = wanted.topics[0] if wanted.topics else None
-        kinds = set(product(wanted.addresses, [names] if isinstance(names, bytes) else names or ()))
+        kinds = set(product(wanted.addresses, wanted.event_topics))
         kept = range(max(self.head.number + 1 - kept_blocks, 0), self.head.number + 1)
-        if not (kinds and kinds <= self._followed and _includes(kept, blocks)):
+        is_followed = bool(kinds) and kinds <= self._followed
+        if not (is_followed and _includes(kept, blocks)):
             return None
         async with self._turn:
             if self._blocks.stop < kept.stop:
@@ -111,17 +112,20 @@ class RecentBlocks:
         return [log for log in self._logs if log.block_number in blocks and wanted.matches(log)]
 
     async def _renew(self, blocks: range, lag_blocks: int) -> None:
+        """Cache the followed events of `blocks`. Fetch only new blocks, if that is enough."""
         kinds = self._followed
         first = blocks.start
-        if kinds == self._kinds and self._blocks.start <= first:
+        can_extend = kinds == self._kinds and self._blocks.start <= first
+        if can_extend:
             first = max(self._blocks.stop - lag_blocks, first)
-        addresses, topics = (sorted(set(column)) for column in zip(*kinds, strict=True))
+        addresses = sorted({address for address, _ in kinds})
+        topics = sorted({topic for _, topic in kinds})
         wanted = LogFilter(addresses, [topics])
         logs = [log for log in self._logs if blocks.start <= log.block_number < first]
         while first < blocks.stop:
             found, count = await self._read(wanted, first, blocks[-1], False)
-            logs = logs + found
-            first = first + count
+            logs += found
+            first += count
         self._kinds = kinds
         self._blocks = blocks
         self._logs = logs
@@ -157,6 +161,7 @@ class BatchingClient(ChainClient):
             recent.head = max(recent.head, block, key=lambda head: head.number)
             recent.keep(block)
         else:
+            # This is the first head, or a reorganisation has replaced the previous one.
             self._recent = RecentBlocks(block, super().read_logs)
         return block
 
@@ -201,6 +206,7 @@ class BatchingClient(ChainClient):
         return await call.result
 
     def _send_waiting(self, turns: int) -> None:
+        """Send the waiting calls after `turns` more iterations of the event loop."""
         if turns:
             asyncio.get_running_loop().call_soon(self._send_waiting, turns - 1)
             return
@@ -260,18 +266,20 @@ async def _call_together(
 
 def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
     """Build an EVM program that makes these calls and returns all their results."""
-    length = len(_START) + len(calls) * len(_step(0, 0, bytes(20))) + len(_RETURN)
+    step_length = len(_step(0, 0, bytes(20)))
+    code_length = len(_START) + len(calls) * step_length + len(_RETURN)
     steps = []
     calldata = b""
     for to, data in calls:
-        steps.append(_step(length + len(calldata), len(data), address_bytes(to)))
+        steps.append(_step(code_length + len(calldata), len(data), address_bytes(to)))
         calldata += data
     return _START + b"".join(steps) + _RETURN + calldata
 
 
 def _step(position: int, size: int, to: bytes) -> bytes:
     """Build the EVM code for one call, whose calldata is at byte `position` of the program."""
-    push_size, push_position = (b"\x61" + number.to_bytes(2) for number in (size, position))
+    push_size = _PUSH2 + size.to_bytes(2)
+    push_position = _PUSH2 + position.to_bytes(2)
     arguments = bytes.fromhex("60006000") + push_size + b"\x83\x73" + to  # …, DUP4, PUSH address
     return push_size + push_position + _COPY_CALLDATA + arguments + _CALL + _APPEND
 

@@ -134,7 +134,9 @@ class ChainClient(Providers):
 
         Raises NodeRefused if the chain has no such block.
         """
-        return await (self.head() if self._is_pinned(which) else self._block(which))
+        if self._is_pinned(which):
+            return await self.head()
+        return await self._block(which)
 
     async def transactions_in(self, number: int) -> list[Any] | None:
         """Fetch a block's transactions as raw JSON; None if the node lacks the block. Waits for a
@@ -142,8 +144,9 @@ class ChainClient(Providers):
         is_recent = number > self.newest - await self.lag_blocks()
         read = partial(self._read_block, number) if is_recent else self._read
         with suppress(NodeRefused):
-            if whole := await read("eth_getBlockByNumber", [hex(number), True], _unchanged):
-                return list(whole["transactions"])
+            block = await read("eth_getBlockByNumber", [hex(number), True], _unchanged)
+            if block:
+                return list(block["transactions"])
         return None
 
     async def continues(self, earlier: Block, block: Block) -> bool:
@@ -169,9 +172,11 @@ class ChainClient(Providers):
 
     async def settled_nonce(self, address: Address) -> int:
         """Return an account's next nonce, read at an older block that even lagging nodes have."""
-        if not (lag := await self.lag_blocks()):
+        lag = await self.lag_blocks()
+        if not lag:
             return await self.nonce_of(address)
-        return await self.nonce_of(address, max((await self.block()).number - lag, 0))
+        newest = await self.block()
+        return await self.nonce_of(address, max(newest.number - lag, 0))
 
     async def call(
         self,
@@ -274,8 +279,10 @@ class ChainClient(Providers):
             self._cache.doubt(0, self.newest)
 
     def recall(self, kind: str, log: Log) -> Any:
-        """Return what `remember` has stored about an event, or None."""
-        return self._cache and self._cache.recall(kind, log)
+        """Return the fact that `remember` has stored about an event, or None."""
+        if self._cache is None:
+            return None
+        return self._cache.recall(kind, log)
 
     def remember(self, kind: str, log: Log, fact: object) -> None:
         """Cache a fact about an event. It must be JSON, and follow from the event's block."""
@@ -291,13 +298,16 @@ class ChainClient(Providers):
         A lagging node may silently omit the newest blocks of a range. So after `catch_up`, each
         recent block is requested by its hash. A node that lacks the block then returns an error.
         """
-        if self._pinned_until == math.inf:
-            old = self.newest - MAX_LAG.min_blocks
-            number = last if is_newest_first else first
-            if old < number <= self.newest:
-                named = [wanted.block_request((await self.block(number)).hash)]
-                return await self._read_block(number, LOGS_METHOD, named, decode_logs), 1
-            last = min(last, old) if number <= old else last
+        has_caught_up = self._pinned_until == math.inf
+        if has_caught_up:
+            last_old = self.newest - MAX_LAG.min_blocks
+            start = last if is_newest_first else first
+            if last_old < start <= self.newest:
+                block = await self.block(start)
+                by_hash = [wanted.block_request(block.hash)]
+                return await self._read_block(start, LOGS_METHOD, by_hash, decode_logs), 1
+            if start <= last_old:
+                last = min(last, last_old)
 
         async def read(node: Node) -> tuple[list[Log], int]:
             return await self.log_readers[node].read(
@@ -363,16 +373,17 @@ class ChainClient(Providers):
 
         async def ask(node: Node) -> Receipt | None:
             found = await node.request("eth_getTransactionReceipt", [to_hex(tx_hash)], _receipt)
-            if found is not None and found.block_number >= max(
-                self.newest, self._receipt_block + 1
-            ):
-                self._saw(newest := await node.request("eth_blockNumber", [], integer))
+            first_unconfirmed = max(self.newest, self._receipt_block + 1)
+            if found is not None and found.block_number >= first_unconfirmed:
+                newest = await node.request("eth_blockNumber", [], integer)
+                self._saw(newest)
                 if found.block_number > newest:
                     raise BlockMissing(node.host, found.block_number)
             return found
 
         receipt = await self._ask(ask)
-        for pause in providers.LAG_PAUSES if is_expected and self.is_public else ():
+        pauses = providers.LAG_PAUSES if is_expected and self.is_public else ()
+        for pause in pauses:
             if receipt is not None:
                 break
             await asyncio.sleep(pause)
@@ -441,14 +452,17 @@ class ChainClient(Providers):
         rejects a number that it lacks, but would answer `latest` with old state."""
         if not self.is_public or block not in ("latest", "pending"):
             return False
-        return time.monotonic() < self._pinned_until or (self._is_following and block == "latest")
+        if self._is_following and block == "latest":
+            return True
+        return time.monotonic() < self._pinned_until
 
     async def _read_state(
         self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
     ) -> Result:
         """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`."""
-        at = (await self.head()).number if self._is_pinned(block) else block
-        return await self._read_block(at, method, [subject, tag(at)], read)
+        if self._is_pinned(block):
+            block = (await self.head()).number
+        return await self._read_block(block, method, [subject, tag(block)], read)
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
@@ -469,14 +483,17 @@ def _call_fields(
 
 
 def _receipt(answer: Any) -> Receipt | None:
+    if answer is None:
+        return None
     # A preconfirmation (Flashblocks) has no block hash yet, or one of zeros.
-    if answer is None or not any(hex_bytes(answer["blockHash"] or "0x")):
+    block_hash = hex_bytes(answer["blockHash"] or "0x")
+    if not any(block_hash):
         return None
     created = answer.get("contractAddress")
     return Receipt(
         tx_hash=hex_bytes(answer["transactionHash"]),
         block_number=integer(answer["blockNumber"]),
-        block_hash=hex_bytes(answer["blockHash"]),
+        block_hash=block_hash,
         succeeded=integer(answer["status"]) == 1,
         gas_used=integer(answer["gasUsed"]),
         gas_price=integer(answer["effectiveGasPrice"]),
@@ -487,8 +504,11 @@ def _receipt(answer: Any) -> Receipt | None:
 
 
 def _calldata(answer: Any, to: Address) -> bytes | None:
+    if answer is None:
+        return None
     # A transaction that creates a contract has no `to`.
-    if answer is None or (answer.get("to") or "").lower() != to.lower():
+    recipient = answer.get("to") or ""
+    if recipient.lower() != to.lower():
         return None
     return hex_bytes(answer["input"])
 

@@ -42,9 +42,14 @@ async def with_delegation(
     Such an account looks like a contract. So USDC, IdentityRegistry and HolderDesk ask its delegate
     to check signatures (ERC-1271). The delegate may reject even a signature by the account's key.
     """
-    is_signature = refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
-    is_signature |= "invalid signature" in refusal.message
-    if not is_signature or (delegate := await delegate_of(client, signer)) is None:
+    is_bad_signature = (
+        refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
+        or "invalid signature" in refusal.message
+    )
+    if not is_bad_signature:
+        return refusal
+    delegate = await delegate_of(client, signer)
+    if delegate is None:
         return refusal
     return ContractReverted(
         refusal.name,

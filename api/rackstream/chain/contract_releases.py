@@ -101,15 +101,16 @@ def load(name: str) -> Release:
     document = json.loads(path_of(name).read_bytes())
     contracts = {
         contract: ReleasedContract(
-            tuple(entry["constructor"]),
-            entry["restricted"],
-            entry["role"],
-            bytes.fromhex(entry["creationCode"].removeprefix("0x")),
-            entry["abi"],
+            constructor=tuple(entry["constructor"]),
+            restricted=entry["restricted"],
+            role=entry["role"],
+            creation_code=bytes.fromhex(entry["creationCode"].removeprefix("0x")),
+            abi=entry["abi"],
         )
         for contract, entry in document.items()
     }
-    return Release(name if name in finished() else UNRELEASED, contracts)
+    recorded_name = name if name in finished() else UNRELEASED
+    return Release(recorded_name, contracts)
 
 
 def save(release: Release, name: str | None = None) -> Path:

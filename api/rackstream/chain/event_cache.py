@@ -52,7 +52,7 @@ CREATE TABLE IF NOT EXISTS logs (
 CREATE TABLE IF NOT EXISTS spans (address, first, last, PRIMARY KEY (address, first));
 -- The newest block that the cache may have. Its hash commits to all earlier blocks.
 CREATE TABLE IF NOT EXISTS tip (block, hash);
--- What took further requests to find out about an event, as JSON.
+-- Facts about an event that took further requests to find out, as JSON.
 CREATE TABLE IF NOT EXISTS facts (
     block_hash, position, kind, fact, PRIMARY KEY (block_hash, position, kind)
 ) WITHOUT ROWID;
@@ -62,7 +62,7 @@ _INSERT_LOG: Final = "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?,
 
 
 class EventSource(Protocol):
-    """What the cache needs of a chain's client. `newest` is -1 until a block has been read."""
+    """The part of a chain client that the cache uses. `newest` is -1 until a block is read."""
 
     @property
     def newest(self) -> int: ...
@@ -128,7 +128,9 @@ class EventCache:
         return database
 
     def close(self) -> None:
-        if (database := vars(self).pop("_database", None)) is not None:
+        # Reading the property would open the database.
+        database = vars(self).pop("_database", None)
+        if database is not None:
             database.close()
 
     async def read(
@@ -139,11 +141,10 @@ class EventCache:
         blocks read. Raises the errors of `ChainClient.read_logs`."""
         client = self._client
         newest = await self._newest()
-        is_cached = (
-            self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
-        )
-        if is_cached and first <= newest:
+        is_cacheable = bool(wanted.addresses) and self._stablecoin not in wanted.addresses
+        if self._is_usable and is_cacheable and first <= newest:
             if is_newest_first and last > newest:
+                # The node serves the blocks above the cache. The next call continues in the cache.
                 first = newest + 1
             else:
                 with self._guarded():
@@ -155,21 +156,24 @@ class EventCache:
         """Add new blocks to the cache, if it exists. A running service calls this, so that its next
         start and other commands on this machine have few blocks to fetch."""
         newest = await self._newest()
-        if newest <= self._kept_until or not (self._is_usable and self._path.exists()):
+        if newest <= self._kept_until:
+            return
+        if not self._is_usable or not self._path.exists():
             return
         with self._guarded():
             query = "SELECT max(last) FROM spans WHERE address = ?"
             (last,) = self._database.execute(query, [self._origin]).fetchone()
             self._kept_until = newest
             self._requests = 0
-            if last is None or last >= newest or self._turn.locked():
+            is_behind = last is not None and last < newest
+            if not is_behind or self._turn.locked():
                 return
             with suppress(Unavailable, ChainError):
                 if await self._check(newest):
                     async with self._turn:
-                        # After a long pause, it catches up by one request each time.
+                        # After a long pause, each call catches up by one request.
                         self._kept_until = await self._fetch(
-                            [self._origin], last + 1, newest, False
+                            [self._origin], last + 1, newest, is_newest_first=False
                         )
 
     def repair(self, logs: Sequence[Log]) -> None:
@@ -179,8 +183,12 @@ class EventCache:
             return
         with self._guarded():
             cached = [log for log in logs if log.address in self._spans_at(log.block_number)]
+            added = []
             with self._database as database:
-                added = [log for log in cached if database.execute(_INSERT_LOG, _row(log)).rowcount]
+                for log in cached:
+                    cursor = database.execute(_INSERT_LOG, _row(log))
+                    if cursor.rowcount:
+                        added.append(log)
             if added:
                 first = added[0].block_number
                 self._say(f"warning: a node left out events of block {first}. They are restored.")
@@ -190,20 +198,26 @@ class EventCache:
         """Mark blocks as unread. Their events stay, so that two incomplete answers add up."""
         blocks = {"first": first, "last": last}
         with self._guarded(), self._database as database:
-            for statement in (
+            # The part of a span that lies after these blocks becomes a span of its own.
+            database.execute(
                 "REPLACE INTO spans SELECT address, :last + 1, last FROM spans"
                 " WHERE first <= :last AND last > :last",
-                "DELETE FROM spans WHERE first BETWEEN :first AND :last",
-                "UPDATE spans SET last = :first - 1 WHERE first < :first AND last >= :first",
-            ):
-                database.execute(statement, blocks)
+                blocks,
+            )
+            database.execute("DELETE FROM spans WHERE first BETWEEN :first AND :last", blocks)
+            # A span that starts before these blocks now ends before them.
+            database.execute(
+                "UPDATE spans SET last = :first - 1 WHERE first < :first AND last >= :first", blocks
+            )
 
     def recall(self, kind: str, log: Log) -> Any:
         query = "SELECT fact FROM facts WHERE block_hash = ? AND position = ? AND kind = ?"
         if self._is_usable:
             with self._guarded():
                 row = self._database.execute(query, [log.block_hash, log.index, kind]).fetchone()
-                return row and json.loads(row[0])
+                if row is not None:
+                    (fact,) = row
+                    return json.loads(fact)
         return None
 
     def remember(self, kind: str, log: Log, fact: object) -> None:
@@ -221,7 +235,8 @@ class EventCache:
 
     @contextmanager
     def _guarded(self) -> Iterator[None]:
-        """End the block if the file fails. Delete a damaged file once; otherwise stop using it."""
+        """Suppress errors of the cache file. The first time that the file is damaged, delete it.
+        After any other failure, stop using the cache."""
         try:
             yield
         except (sqlite3.Error, OSError) as error:
@@ -230,7 +245,8 @@ class EventCache:
             if code == sqlite3.SQLITE_BUSY:
                 return
             self._say(f"warning: all past events are read again, as {self._path} failed: {error}")
-            if code in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB) and not self._is_rebuilt:
+            is_damaged = code in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+            if is_damaged and not self._is_rebuilt:
                 self._delete()
             else:
                 self._is_usable = False
@@ -254,10 +270,13 @@ class EventCache:
         tip_number, tip_hash = tip or (-1, None)
         if tip_number > client.newest:
             return False
-        try:
-            is_valid = tip is not None and (await client.block(tip_number)).hash == tip_hash
-        except NodeRefused:
-            return False
+        is_valid = False
+        if tip is not None:
+            try:
+                on_chain = await client.block(tip_number)
+            except NodeRefused:
+                return False
+            is_valid = on_chain.hash == tip_hash
         if not is_valid or tip_number < newest:
             block = await client.block(newest)
             with database:
@@ -290,72 +309,59 @@ class EventCache:
         database = self._database
         seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
         new = set(addresses) - seen
-        if not seen or last - first < _SEARCH_BLOCKS * len(new):
+        is_worth_searching = last - first >= _SEARCH_BLOCKS * len(new)
+        if not seen or not is_worth_searching:
             return
         for address in new:
-            absent = first - 1
-            present = last + 1
             with suppress(NodeRefused, Unavailable):
-                while present - absent > 1:
-                    middle = (absent + present) // 2
-                    if await client.code_at(address, middle):
-                        present = middle
-                    else:
-                        absent = middle
+                absent = await self._last_block_without(address, first, last)
                 # A node that has deleted the block's state may answer that no code exists.
                 if absent >= first and await client.code_at(self._origin, absent):
                     with database:
                         database.execute("REPLACE INTO spans VALUES (?, 0, ?)", [address, absent])
 
+    async def _last_block_without(self, address: Address, first: int, last: int) -> int:
+        """Find the range's last block that lacks a contract. Return `first - 1` if all have it."""
+        absent = first - 1
+        present = last + 1
+        while present - absent > 1:
+            middle = (absent + present) // 2
+            if await self._client.code_at(address, middle):
+                present = middle
+            else:
+                absent = middle
+        return absent
+
     def _spans_at(self, block: int) -> dict[Address, tuple[int, int]]:
+        """Map each address that is cached at `block` to the first and last block of its span."""
         query = "SELECT address, first, last FROM spans WHERE ? BETWEEN first AND last"
-        return {row[0]: row[1:] for row in self._database.execute(query, [block])}
+        rows = self._database.execute(query, [block])
+        return {address: (first, last) for address, first, last in rows}
 
     def _load(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int] | None:
         """Read events from the cache. Returns None if the block to start from is not cached."""
+        start = last if is_newest_first else first
         with self._database as database:
             database.execute("BEGIN")
-            spans = self._spans_at(last if is_newest_first else first)
-            if not spans.keys() >= set(wanted.addresses):
+            spans = self._spans_at(start)
+            if any(address not in spans for address in wanted.addresses):
                 return None
             starts, ends = zip(*(spans[address] for address in wanted.addresses), strict=True)
             if is_newest_first:
                 first = max(first, last - _PAGE_BLOCKS + 1, *starts)
             else:
                 last = min(last, first + _PAGE_BLOCKS - 1, *ends)
-            names = wanted.topics[0] if wanted.topics else None
-            topics = [names] if isinstance(names, bytes) else list(names or ())
-            rows = database.execute(
-                "SELECT address, topics, data, block, block_hash, tx_hash, position, time FROM logs"  # noqa: S608
-                f" WHERE address IN ({_marks(wanted.addresses)}) AND block BETWEEN ? AND ?"
-                + (f" AND topic IN ({_marks(topics)})" if topics else "")
-                + " ORDER BY block, position",
-                [*wanted.addresses, first, last, *topics],
-            )
-            logs = (
-                Log(
-                    address=address,
-                    topics=_words(words),
-                    data=data,
-                    block_number=block,
-                    block_hash=block_hash,
-                    tx_hash=tx_hash,
-                    index=index,
-                    removed=False,
-                    time=second,
-                )
-                for address, words, data, block, block_hash, tx_hash, index, second in rows
-            )
-            return list(filter(wanted.matches, logs)), last - first + 1
+            return _select_logs(database, wanted, first=first, last=last), last - first + 1
 
     async def _fetch(
         self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
     ) -> int:
         """Fetch and cache as many blocks as one request allows. Return the highest block number."""
-        kept = self._spans_at(last if is_newest_first else first)
-        others = (address for address in self._known if address not in kept)
+        start = last if is_newest_first else first
+        cached = self._spans_at(start)
+        others = (address for address in self._known if address not in cached)
         max_addresses = max(MAX_ADDRESSES, len(needed))
         addresses = list(dict.fromkeys([*needed, *others]))[:max_addresses]
         wanted = LogFilter(addresses, [])
@@ -373,7 +379,8 @@ class EventCache:
 
     def _show_progress(self, address: Address) -> None:
         self._requests += 1
-        if self._requests > _QUIET_REQUESTS and (now := time.monotonic()) >= self._say_at:
+        now = time.monotonic()
+        if self._requests > _QUIET_REQUESTS and now >= self._say_at:
             query = "SELECT sum(last - first + 1) FROM spans WHERE address = ?"
             (kept,) = self._database.execute(query, [address]).fetchone()
             total = max(self._checked_until - self._first_block + 1, kept)
@@ -382,6 +389,34 @@ class EventCache:
                 " if you interrupt this."
             )
             self._say_at = now + _PROGRESS_SECONDS
+
+
+def _select_logs(
+    database: sqlite3.Connection, wanted: LogFilter, *, first: int, last: int
+) -> list[Log]:
+    """Load the matching events of the blocks `first` to `last`, oldest first."""
+    topics = wanted.event_topics
+    query = "SELECT address, topics, data, block, block_hash, tx_hash, position, time FROM logs"
+    query += f" WHERE address IN ({_placeholders(wanted.addresses)}) AND block BETWEEN ? AND ?"
+    if topics:
+        query += f" AND topic IN ({_placeholders(topics)})"
+    query += " ORDER BY block, position"
+    rows = database.execute(query, [*wanted.addresses, first, last, *topics])
+    logs = (
+        Log(
+            address=address,
+            topics=_words(words),
+            data=data,
+            block_number=block,
+            block_hash=block_hash,
+            tx_hash=tx_hash,
+            index=index,
+            removed=False,
+            time=second,
+        )
+        for address, words, data, block, block_hash, tx_hash, index, second in rows
+    )
+    return list(filter(wanted.matches, logs))
 
 
 def _add_span(database: sqlite3.Connection, address: Address, first: int, last: int) -> None:
@@ -404,5 +439,5 @@ def _words(topics: bytes) -> tuple[bytes, ...]:
     return tuple(topics[start : start + 32] for start in range(0, len(topics), 32))
 
 
-def _marks(values: Sequence[object]) -> str:
+def _placeholders(values: Sequence[object]) -> str:
     return ", ".join("?" * len(values))

@@ -36,13 +36,17 @@ class EventReader:
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None
     ) -> AsyncIterator[DecodedEvent]:
         """Iterate over events, oldest first. They are fetched only when the caller needs them."""
-        return self._read(contract, names, start, to, indexed, False)
+        return self._read(
+            contract, names, start=start, to=to, indexed=indexed, is_newest_first=False
+        )
 
     def _events_newest_first(
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None
     ) -> AsyncIterator[DecodedEvent]:
         """Iterate over events, newest first. They are fetched only when the caller needs them."""
-        return self._read(contract, names, start, to, indexed, True)
+        return self._read(
+            contract, names, start=start, to=to, indexed=indexed, is_newest_first=True
+        )
 
     async def _read(
         self,
@@ -53,11 +57,11 @@ class EventReader:
         indexed: Sequence[bytes | None],
         is_newest_first: bool,
     ) -> AsyncIterator[DecodedEvent]:
-        first = contract.topics_of(names)
-        self._client.follow(contract.address, first)
+        event_topics = contract.topics_of(names)
+        self._client.follow(contract.address, event_topics)
         logs = self._client.past_logs(
             addresses=[contract.address],
-            topics=[first, *indexed],
+            topics=[event_topics, *indexed],
             from_block=start,
             to_block=to,
             is_newest_first=is_newest_first,
@@ -65,7 +69,7 @@ class EventReader:
         seen = 0
         async for log in logs:
             seen += 1
-            if not seen % YIELD_INTERVAL:
+            if seen % YIELD_INTERVAL == 0:
                 # A window may contain any number of events.
                 await asyncio.sleep(0)
             for event in contract.decode_logs([log]):
@@ -74,7 +78,8 @@ class EventReader:
     async def _time_of(self, event: DecodedEvent) -> int:
         """Return the Unix time of an event's block. Not all nodes send it with the event."""
         log = event.log
-        if known := log.time or self._client.recall("time", log):
+        known = log.time or self._client.recall("time", log)
+        if known:
             return int(known)
         time = await self._block_time(log.block_number)
         self._client.remember("time", log, time)

@@ -61,8 +61,12 @@ def explain(revert: ContractReverted) -> Explanation:
     if entry is None:
         return Explanation(f"The transaction {revert.message}.")
     sentence, hint = entry if isinstance(entry, tuple) else (entry, None)
-    text = _fill(sentence, revert.arguments) + (f" {revert.cause}." if revert.cause else "")
-    return Explanation(text, hint and _fill(hint, revert.arguments))
+    text = _fill(sentence, revert.arguments)
+    if revert.cause:
+        text += f" {revert.cause}."
+    if hint:
+        hint = _fill(hint, revert.arguments)
+    return Explanation(text, hint)
 
 
 @cache
@@ -83,7 +87,19 @@ def _fill(sentence: Sentence, fields: Mapping[str, Any]) -> str:
     for text, name, unit, _ in Formatter().parse(sentence):
         parts.append(text)
         if name:
-            unit = unit or next((_SUFFIXES[end] for end in _SUFFIXES if name.endswith(end)), "")
-            value = fields[name]
-            parts.append(_UNITS[unit](value) if unit in _UNITS else format(value, unit))
+            parts.append(_format(fields[name], unit or _unit_of(name)))
     return "".join(parts)
+
+
+def _unit_of(field_name: str) -> str:
+    for suffix, unit in _SUFFIXES.items():
+        if field_name.endswith(suffix):
+            return unit
+    return ""
+
+
+def _format(value: Any, unit: str) -> str:
+    """Format a value in a known unit. Any other `unit` is a Python format specification."""
+    if unit in _UNITS:
+        return _UNITS[unit](value)
+    return format(value, unit)

@@ -79,9 +79,11 @@ class FollowedEvents:
                 self._times = {}
             young_blocks = await client.blocks_in(SETTLED)
             if self._anchor:
-                await self._keep((block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
+                settled = block - young_blocks
+                await self._keep(settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
             elif block - self._next >= young_blocks:
-                await self._keep(min(block, (await client.block()).number - young_blocks))
+                newest = await client.block()
+                await self._keep(min(block, newest.number - young_blocks))
             young = await self._read(self._next, block) if self._next <= block else []
             if self._total is not None:
                 young = await self._complete(self._total, young, block)
@@ -98,11 +100,13 @@ class FollowedEvents:
     ) -> list[DecodedEvent]:
         """Check all events against their total. Repair the cached ones, and return the others."""
         count = self._count_until(block)
-        if block < self._start or self._checked == (block, count + len(young)):
+        known_count = count + len(young)
+        is_checked = self._checked == (block, known_count)
+        if block < self._start or is_checked:
             return young
         events = await total.completed(self._events[:count] + young, block)
         self._checked = block, len(events)
-        if len(events) == count + len(young):
+        if len(events) == known_count:
             return young
         self._add([event for event in events if event.log.block_number < self._next])
         return [event for event in events if event.log.block_number >= self._next]
@@ -120,11 +124,14 @@ class FollowedEvents:
         anchor = self._anchor
         if anchor is None:
             return False
-        if known_block < anchor.number and (await client.block()).number < anchor.number:
-            return True
+        if known_block < anchor.number:
+            newest = await client.block()
+            if newest.number < anchor.number:
+                return True
         return (await client.block(anchor.number)).hash != anchor.hash
 
     async def _keep(self, settled: int) -> None:
+        """Extend the cache up to the block `settled`."""
         if self._next <= settled:
             self._anchor = await self._contract.client.block(settled)
         while self._next <= settled:
@@ -168,8 +175,10 @@ class FollowedBook(Generic[_Book]):
         self._events = events
         self._empty = empty
         self._after = after
+        # The cache's list of events, the number of them that were applied, and the resulting book.
         self._settled: tuple[list[DecodedEvent], int, _Book] = [], 0, empty
-        self._newest: tuple[tuple[Log, int], _Book] | None = None
+        self._newest = empty
+        self._newest_version: tuple[Log, int] | None = None
         self._turn = asyncio.Lock()
 
     async def at(self, block: int) -> _Book:
@@ -200,9 +209,10 @@ class FollowedBook(Generic[_Book]):
             # A log has its block's hash, which commits to all earlier blocks. The count changes if
             # an omitted event turns up.
             version = young[-1].log, count + len(young)
-            if self._newest is None or self._newest[0] != version:
-                self._newest = version, await self._after(book, young)
-            return self._newest[1]
+            if version != self._newest_version:
+                self._newest = await self._after(book, young)
+                self._newest_version = version
+            return self._newest
 
 
 class Groups(Generic[_Group, _Key, _Value]):
@@ -210,7 +220,7 @@ class Groups(Generic[_Group, _Key, _Value]):
     group with the original until the group is edited."""
 
     def __init__(self, original: Groups[_Group, _Key, _Value] | None = None) -> None:
-        self._groups: dict[_Group, dict[_Key, _Value]] = dict(original._groups if original else {})
+        self._groups: dict[_Group, dict[_Key, _Value]] = dict(original._groups) if original else {}
         self._own: set[_Group] = set()
 
     def of(self, group: _Group) -> Mapping[_Key, _Value]:

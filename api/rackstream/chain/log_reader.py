@@ -48,7 +48,8 @@ _MIN_SLOW_BLOCKS: Final = 100
 """Timeouts never shrink a request below this many blocks, because the node may just be down."""
 
 _TOO_MANY: Final = re.compile(r"(too many|max\w*) addresses", re.IGNORECASE)
-"""With another message, a limit on addresses is found once even a single block is refused."""
+"""Recognises a node's limit on addresses. If a node words it differently, the reader finds the
+limit only after even a single block is refused."""
 
 _FIRST_PATIENCE: Final = 8
 _MAX_PATIENCE: Final = 1_024
@@ -97,6 +98,14 @@ class LogFilter:
     addresses: Sequence[Address]
     topics: Sequence[bytes | Sequence[bytes] | None]
 
+    @property
+    def event_topics(self) -> Sequence[bytes]:
+        """The accepted values of the first topic, which names the event. Empty if all match."""
+        first = self.topics[0] if self.topics else None
+        if isinstance(first, bytes):
+            return [first]
+        return first or []
+
     def request(self, first: int, last: int) -> dict[str, object]:
         """Build the `eth_getLogs` parameter for blocks `first` to `last`, inclusive."""
         return self._selection() | {"fromBlock": hex(first), "toBlock": hex(last)}
@@ -109,10 +118,13 @@ class LogFilter:
         """Whether a node would select this event."""
         if log.address not in self.addresses or len(log.topics) < len(self.topics):
             return False
-        return all(
-            not wanted or topic in ([wanted] if isinstance(wanted, bytes) else wanted)
-            for wanted, topic in zip(self.topics, log.topics, strict=False)
-        )
+        for wanted, topic in zip(self.topics, log.topics, strict=False):
+            if not wanted:
+                continue
+            choices = [wanted] if isinstance(wanted, bytes) else wanted
+            if topic not in choices:
+                return False
+        return True
 
     def _selection(self) -> dict[str, object]:
         return {"address": list(self.addresses), "topics": [_topic(topic) for topic in self.topics]}
@@ -143,9 +155,11 @@ class LogReader:
         except NodeRefused."""
         if self._is_old(first):
             await self.require_history()
-        blocks = max_blocks = min(self.window.blocks, last - first + 1)
+        max_blocks = min(self.window.blocks, last - first + 1)
+        blocks = max_blocks
         max_addresses = self._max_addresses
-        is_repeated = was_refused = False
+        is_repeated = False
+        was_refused = False
         while True:
             start = last - blocks + 1 if is_newest_first else first
             try:
@@ -156,7 +170,8 @@ class LogReader:
                     await asyncio.sleep(_REPEAT_SECONDS)
                     continue
                 addresses = min(len(wanted.addresses), max_addresses)
-                if addresses > 1 and (blocks == 1 or _TOO_MANY.search(refusal.reason)):
+                may_limit_addresses = blocks == 1 or _TOO_MANY.search(refusal.reason) is not None
+                if addresses > 1 and may_limit_addresses:
                     max_addresses = (addresses + 1) // 2
                     blocks = max_blocks
                     was_refused = False
@@ -177,7 +192,8 @@ class LogReader:
 
     async def _in_parts(self, wanted: LogFilter, blocks: range, max_addresses: int) -> list[Log]:
         found: list[Log] = []
-        for at in range(0, len(wanted.addresses) or 1, max_addresses):
+        # A filter without addresses also needs one request.
+        for at in range(0, max(len(wanted.addresses), 1), max_addresses):
             part = LogFilter(wanted.addresses[at : at + max_addresses], wanted.topics)
             found += await self._request(part, blocks[0], blocks[-1])
         return sorted(found, key=lambda log: (log.block_number, log.index))
@@ -220,6 +236,8 @@ class LogReader:
 
 def decode_log(entry: dict[str, Any]) -> Log:
     """Decode a log entry from `eth_getLogs` or from a receipt."""
+    # Some nodes have this field, but do not fill it in.
+    timestamp = entry.get("blockTimestamp") or "0x0"
     return Log(
         address=parse_address(entry["address"], "address"),
         topics=tuple(hex_bytes(topic) for topic in entry["topics"]),
@@ -229,8 +247,7 @@ def decode_log(entry: dict[str, Any]) -> Log:
         tx_hash=hex_bytes(entry["transactionHash"]),
         index=integer(entry["logIndex"]),
         removed=bool(entry.get("removed", False)),
-        # Some nodes have the field, but do not fill it in.
-        time=integer(entry.get("blockTimestamp") or "0x0") or None,
+        time=integer(timestamp) or None,
     )
 
 

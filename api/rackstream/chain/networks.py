@@ -132,9 +132,8 @@ def require_http(url: str) -> str:
     """Return a node's URL if it is http or https. Otherwise raise ConfigurationError."""
     if not url.startswith(("http://", "https://")):
         scheme = url.partition("://")[0] if "://" in url else None
-        raise ConfigurationError(
-            "a node's URL must begin with http:// or https://"
-            + (f", not {scheme}:. Providers offer both" if scheme in ("ws", "wss") else ""),
-            value=scheme,
-        )
+        message = "a node's URL must begin with http:// or https://"
+        if scheme in ("ws", "wss"):
+            message += f", not {scheme}:. Providers offer both"
+        raise ConfigurationError(message, value=scheme)
     return url

@@ -143,11 +143,11 @@ class Node:
         is reported as ChainUnavailable.
         """
         if not self._is_chain_checked:
-            actual = self._understood("eth_chainId", await self._send("eth_chainId", []), integer)
+            actual = self._decode("eth_chainId", await self._send("eth_chainId", []), integer)
             if actual != self._chain_id:
                 raise WrongChain(actual, self._chain_id)
             self._is_chain_checked = True
-        return self._understood(method, await self._send(method, parameters), read)
+        return self._decode(method, await self._send(method, parameters), read)
 
     async def close(self) -> None:
         """Close the connection. The node may not be used afterwards."""
@@ -156,7 +156,7 @@ class Node:
         # The sockets close in the loop's next iteration.
         await asyncio.sleep(0)
 
-    def _understood(self, method: str, response: Any, read: Callable[[Any], Result]) -> Result:
+    def _decode(self, method: str, response: Any, read: Callable[[Any], Result]) -> Result:
         try:
             return read(_answer(method, response))
         except NodeRefused as refusal:
@@ -187,8 +187,9 @@ class Node:
 
     async def _post(self, method: str, parameters: Sequence[object]) -> Any:
         """Send one JSON-RPC request over HTTP, and return the parsed response."""
-        if (held := self._held_until - time.monotonic()) > 0:
-            raise ChainRateLimited(self.host, "HTTP 429", held)
+        pause_seconds = self._held_until - time.monotonic()
+        if pause_seconds > 0:
+            raise ChainRateLimited(self.host, "HTTP 429", pause_seconds)
         self.requests[method] += 1
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}
         async with asyncio.timeout(self._timeout_seconds), self._connections:
@@ -234,7 +235,8 @@ class Node:
             raise ChainUnavailable(self.url, "not an HTTP URL")
         if len(self._pools) > _MAX_REDIRECTS:
             # The node's redirects keep changing.
-            self._pools.popitem()[1].close()
+            _, last_pool = self._pools.popitem()
+            last_pool.close()
         origin = Origin(parts._replace(path=parts.path or "/").geturl(), _CONNECT_SECONDS)
         origin.headers.update(_HEADERS)
         self._pools[url] = pool = ConnectionPool(origin, _KEEP_ALIVE_SECONDS)
@@ -258,8 +260,10 @@ def _retry_seconds(header: bytes | None) -> float:
     """The pause that `Retry-After` gives as seconds or as a date. The default is one second."""
     text = (header or b"").decode("latin-1").strip()
     with suppress(ValueError):
-        date = None if text.isdecimal() else parsedate_to_datetime(text)
-        return max(int(text) if date is None else date.timestamp() - time.time(), 0)
+        if text.isdecimal():
+            return int(text)
+        date = parsedate_to_datetime(text)
+        return max(date.timestamp() - time.time(), 0)
     return 1.0
 
 
@@ -267,8 +271,10 @@ def _redirected(url: str, location: str) -> str:
     """The target of a redirect. User and password are kept only if the server is the same."""
     old = urlsplit(url)
     new = urlsplit(urljoin(url, location))
-    is_same = (new.scheme, new.netloc) == (old.scheme, old.netloc.rpartition("@")[2])
-    return (new._replace(netloc=old.netloc) if is_same else new).geturl()
+    _, _, old_server = old.netloc.rpartition("@")
+    if new.scheme == old.scheme and new.netloc == old_server:
+        new = new._replace(netloc=old.netloc)
+    return new.geturl()
 
 
 def integer(quantity: str) -> int:
@@ -293,7 +299,7 @@ def _answer(method: str, response: Any) -> Any:
     if isinstance(data, dict):
         # Some nodes wrap the bytes once more.
         data = data.get("data")
-    if isinstance(data, str) and (data.startswith(("0x", "Reverted 0x"))):
+    if isinstance(data, str) and data.startswith(("0x", "Reverted 0x")):
         raise decode_revert(bytes.fromhex(data.removeprefix("Reverted ").removeprefix("0x")))
     # Code 3 is Ethereum's "execution reverted", here without data.
     if code == 3 or "execution reverted" in message:

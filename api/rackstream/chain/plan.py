@@ -119,8 +119,8 @@ Planner = Callable[[], Awaitable[Plan]]
 def rechecked(
     planner: Callable[_Parameters, Awaitable[Plan]],
 ) -> Callable[_Parameters, Coroutine[None, None, Plan]]:
-    """Mark a planner that leaves out what was done before. Its plan is sent only if planning again
-    gives the same calls. Otherwise two plans that wait side by side would both pay."""
+    """Decorate a planner that skips finished work. Its plan is sent only if planning again gives
+    the same calls. Otherwise two plans that await confirmation at once would both pay."""
 
     @wraps(planner)
     async def plan_with_recheck(*values: _Parameters.args, **named: _Parameters.kwargs) -> Plan:

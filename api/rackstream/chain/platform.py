@@ -75,7 +75,8 @@ class Platform:
         self, name: str, *arguments: object, text: str, release: Release | None = None
     ) -> Step:
         """Build a step that deploys a contract. `release` defaults to this deployment's."""
-        released = (release or self.releases.by_name()[name]).contracts[name]
+        release = release or self.releases.by_name()[name]
+        released = release.contracts[name]
         data = released.creation_code + encode_arguments(released.inputs, arguments)
         return Step(None, data, text, is_recorded=name == SHARE)
 
@@ -126,7 +127,9 @@ class Platform:
     async def now(self) -> int:
         """Return the pending block's time, since on a quiet chain the newest block can be old."""
         pending = await self.client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
-        return int(pending["timestamp"], 16) if pending else (await self.client.block()).time
+        if pending:
+            return int(pending["timestamp"], 16)
+        return (await self.client.block()).time
 
     async def has_old_core(self) -> bool:
         """Whether the Waterfall and the oracle are older than release 0.4.0."""
@@ -154,13 +157,14 @@ class Platform:
         Raises InsufficientFunds if the payer does not have the amount.
         """
         coin = self.stablecoin
-        if (held := await coin.balance_of(payer)) < usd6:
+        held = await coin.balance_of(payer)
+        if held < usd6:
             shortage = InsufficientFunds(
                 f"{payer} has {price(held)}, and this needs {price(usd6)}", value=usd6, limit=held
             )
             if self.deployment.is_test_money:
-                missing = -(-(usd6 - held) // UNIT)
-                shortage.hint = f"rackstream dev mint --to {payer} --dollars {missing}"
+                dollars_up = (usd6 - held + UNIT - 1) // UNIT
+                shortage.hint = f"rackstream dev mint --to {payer} --dollars {dollars_up}"
             raise shortage
         if await coin.read("allowance", payer, spender.address) >= usd6:
             return None

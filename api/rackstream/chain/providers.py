@@ -109,14 +109,20 @@ class Providers:
         is_fresh = (
             self.has_regular_blocks and time.monotonic() < self._read_at + _SHARED_HEAD_SECONDS
         )
-        if head is None or head.number < self.newest or not is_fresh:
-            head = await self._ask(self._head_of)
-            if head.number < self._saw(head.number):
-                is_known = self._head is not None and self._head.number == self.newest
-                head = self._head if self._head and is_known else await self._block(self.newest)
-            self._read_at = time.monotonic()
-            if head != self._head:
-                self._head, self._changed_at = head, self._read_at
+        if head is not None and is_fresh and head.number >= self.newest:
+            return head
+        head = await self._ask(self._head_of)
+        self._saw(head.number)
+        if head.number < self.newest:
+            # This node lags, so use the newest block that is known to exist.
+            if self._head is not None and self._head.number == self.newest:
+                head = self._head
+            else:
+                head = await self._block(self.newest)
+        self._read_at = time.monotonic()
+        if head != self._head:
+            self._head = head
+            self._changed_at = self._read_at
         return head
 
     @property
@@ -135,19 +141,20 @@ class Providers:
         if head is None:
             raise ChainUnavailable(node.url, "it has no block")
         self.has_regular_blocks = self.is_public and not await node.mines_on_demand()
-        if self.has_regular_blocks and (age := int(self._age_of(head))) > MAX_HEAD_AGE_SECONDS:
-            raise ChainStuck(node.host, head.number, age, MAX_HEAD_AGE_SECONDS)
+        if self.has_regular_blocks:
+            age = int(self._age_of(head))
+            if age > MAX_HEAD_AGE_SECONDS:
+                raise ChainStuck(node.host, head.number, age, MAX_HEAD_AGE_SECONDS)
         return head
 
-    def _saw(self, number: int) -> int:
-        """Record a node's newest block number, and return `newest`. A lower `number` is taken as a
+    def _saw(self, number: int) -> None:
+        """Record a node's newest block number in `newest`. A lower `number` is taken as a
         reorganisation if no node has reported `newest` for MAX_LAG, or if the chain is local."""
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:
             self.newest = number
             self._confirmed_at = now
-        return self.newest
 
     async def _block(self, which: int | str) -> Block:
         block = await self._read_block(
@@ -238,7 +245,8 @@ class Providers:
             except ChainRateLimited as limited:
                 # Spread the retries, so that waiting requests do not all return at once.
                 pause = limited.retry_seconds + random.random() / 2  # noqa: S311
-                if (waited := waited + pause) > PATIENCE_SECONDS:
+                waited += pause
+                if waited > PATIENCE_SECONDS:
                     raise
             await asyncio.sleep(pause)
 
@@ -270,9 +278,10 @@ class Providers:
         Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
         """
         answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
-        best = max((answer for answer in answers if isinstance(answer, int)), default=-1)
+        numbers = [answer for answer in answers if isinstance(answer, int)]
+        best = max(numbers, default=-1)
         limit = MAX_LAG.min_blocks
-        if any(isinstance(answer, int) and best - answer > limit for answer in answers):
+        if any(best - number > limit for number in numbers):
             with suppress(RackstreamError):
                 limit = await self.blocks_in(MAX_LAG)
         for node, number in zip(self.nodes, answers, strict=True):
@@ -281,7 +290,7 @@ class Providers:
                 node.failure = ChainBehind(node.host, behind, limit) if behind > limit else None
         self._report_switch()
         if best < 0:
-            # Not `node.failure`: a request that succeeded meanwhile has cleared it.
+            # Use the answers, because a concurrent request may have cleared `node.failure`.
             raise _preferred([answer for answer in answers if not isinstance(answer, int)])
         self._saw(best)
 
@@ -291,8 +300,10 @@ class Providers:
 
     def _usable(self) -> list[Node]:
         """List the usable nodes in their configured order, but with the failed nodes last."""
-        known = [node for node in self.nodes if not isinstance(node.failure, ChainBehind)]
-        return sorted(known, key=lambda node: node.failure is not None) or list(self.nodes)
+        up_to_date = [node for node in self.nodes if not isinstance(node.failure, ChainBehind)]
+        if not up_to_date:
+            return list(self.nodes)
+        return sorted(up_to_date, key=lambda node: node.failure is not None)
 
     def _report_switch(self) -> None:
         before = self._reported
@@ -315,14 +326,14 @@ def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
 
     For example, a node that lags will catch up, but a node that lacks old events will not get them.
     """
-    return min(
-        failures,
-        key=lambda error: (
-            not isinstance(error, Unavailable),
-            isinstance(error, EventsUnavailable),
-            not isinstance(error, BlockMissing | ChainRateLimited),
-        ),
-    )
+
+    def preference(error: RackstreamError) -> tuple[bool, bool, bool]:
+        is_temporary = isinstance(error, Unavailable)
+        may_have_events = not isinstance(error, EventsUnavailable)
+        is_retried = isinstance(error, BlockMissing | ChainRateLimited)
+        return is_temporary, may_have_events, is_retried
+
+    return max(failures, key=preference)
 
 
 def tag(block: int | str) -> str:
@@ -334,9 +345,9 @@ def decode_block(answer: Any) -> Block | None:
     if answer is None:
         return None
     return Block(
-        integer(answer["number"]),
-        integer(answer["timestamp"]),
-        hex_bytes(answer["hash"]),
-        hex_bytes(answer["parentHash"]),
-        integer(answer.get("baseFeePerGas", "0x0")),
+        number=integer(answer["number"]),
+        time=integer(answer["timestamp"]),
+        hash=hex_bytes(answer["hash"]),
+        parent_hash=hex_bytes(answer["parentHash"]),
+        base_fee=integer(answer.get("baseFeePerGas", "0x0")),
     )

@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from itertools import takewhile
 from typing import Any, Final
 
 from rackstream.chain import providers
@@ -118,9 +117,9 @@ class Signer:
             gas_limit = gas_limit_of(step.data, await client.estimate(self._call(step)))
             return await self._submit(client, step, gas_limit)
         except NodeRefused as refusal:
-            if refusal_of(refusal.reason) is not Refusal.INSUFFICIENT_FUNDS and (
-                await client.balance_of(self.address)
-            ):
+            # Nodes word this refusal differently, so an empty account counts as well.
+            names_funds = refusal_of(refusal.reason) is Refusal.INSUFFICIENT_FUNDS
+            if not names_funds and await client.balance_of(self.address) > 0:
                 raise
             raise InsufficientFunds(
                 f"{self.address} cannot pay for gas on chain {client.chain_id}: send it some of"
@@ -188,7 +187,8 @@ class KeySigner(Signer):
     @cached_property
     def key(self) -> bytes:
         key = self._unlock()
-        if (owner := signatures.Signer(key).address) != self.address:
+        owner = signatures.Signer(key).address
+        if owner != self.address:
             raise KeyRefused(f"the key belongs to {owner}, not to {self.address}")
         return key
 
@@ -244,7 +244,8 @@ class Sent:
 
     @property
     def receipt(self) -> Receipt:
-        return self.mined[-1][1]
+        _, last_receipt = self.mined[-1]
+        return last_receipt
 
     @property
     def logs(self) -> list[Log]:
@@ -291,8 +292,8 @@ async def send_plan(
         if not current.is_independent:
             await simulate(platform, current.steps, signer.address)
         await observer.planned(current)
-        together = list(takewhile(_is_concurrent, reversed(current.steps)))[::-1]
-        for step in current.steps[: len(current.steps) - len(together)]:
+        in_turn, together = _split_concurrent(current.steps)
+        for step in in_turn:
             try:
                 receipt = await _send_step(platform, step, signer, deployer or signer)
             except ContractReverted as revert:
@@ -307,7 +308,8 @@ async def send_plan(
             observer.mined(step, receipt)
         if failures:
             raise StepsFailed(failures, sent)
-        if isinstance(plan, Plan) or not (current.later and current.steps):
+        has_more = bool(current.later and current.steps)
+        if isinstance(plan, Plan) or not has_more:
             return sent
 
 
@@ -326,7 +328,8 @@ async def wait_until_idle(
 
 
 async def _look_up(client: ChainClient, account: Address, entries: Sequence[Entry]) -> None:
-    """Tell the journal the events of its mined transactions, and the nonce of an open one."""
+    """Find out what happened to the journal's transactions. Store the events of the mined ones.
+    If any is not mined, make the account's next transaction compete with it for its nonce."""
     journal = client.journal
     nonce = await client.nonce_of(account)
     journal.open_nonces.pop(account, None)
@@ -340,7 +343,8 @@ async def _look_up(client: ChainClient, account: Address, entries: Sequence[Entr
             with suppress(NodeRefused):
                 if receipt := await client.receipt(entry.tx_hash):
                     receipts[entry.nonce] = receipt
-        if not (unknown := [entry for entry in unknown if entry.nonce not in receipts]):
+        unknown = [entry for entry in unknown if entry.nonce not in receipts]
+        if not unknown:
             break
     # Another wallet has used their nonces, or the node keeps no transactions that old.
     for entry in unknown:
@@ -398,6 +402,7 @@ async def describe_same_deposit(
     client = payments.client
     since = now - SECONDS_A_DAY
     newest = (await client.block()).number
+    # Double the range of blocks until it covers the whole day.
     blocks = _FIRST_SEARCH_BLOCKS
     while blocks < newest and (await client.block(newest - blocks)).time > since:
         blocks *= 2
@@ -408,6 +413,14 @@ async def describe_same_deposit(
             at = (await client.block(event.log.block_number)).time
             return f"You already deposited {price(usd6)} at {utc(at)}." if at > since else None
     return None
+
+
+def _split_concurrent(steps: Sequence[Step]) -> tuple[Sequence[Step], Sequence[Step]]:
+    """Split steps into those that are sent one by one, and the last ones that can go together."""
+    split = len(steps)
+    while split > 0 and _is_concurrent(steps[split - 1]):
+        split -= 1
+    return steps[:split], steps[split:]
 
 
 def _is_concurrent(step: Step) -> bool:
@@ -426,11 +439,13 @@ async def _send_together(
         failure: RackstreamError | None = None
         try:
             while waiting and len(pending) < MAX_PENDING:
-                pending.append((waiting[0], await signer.submit(client, waiting[0])))
-                waiting.popleft()
+                tx_hash = await signer.submit(client, waiting[0])
+                pending.append((waiting.popleft(), tx_hash))
         except RackstreamError as error:
             # Nodes take only one pending transaction from some accounts (EIP-7702).
-            failure = None if pending and isinstance(error, NodeRefused) else error
+            can_retry = bool(pending) and isinstance(error, NodeRefused)
+            if not can_retry:
+                failure = error
         for step, tx_hash in pending:
             yield step, await signer.wait(client, step, tx_hash)
         if failure is not None:

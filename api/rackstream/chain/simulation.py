@@ -25,12 +25,18 @@ async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -
         calls.append((step.to, step.data))
     if not calls:
         return
+    to, data = calls[0]
     try:
-        await platform.client.call(*calls[0], sender=sender, block=NEXT_BLOCK)
+        await platform.client.call(to, data, sender=sender, block=NEXT_BLOCK)
     except ContractReverted as revert:
-        raise await with_role(platform, revert, *calls[0]) from None
-    if len(calls) > 1 and (failure := await _first_failure(platform, calls, sender)):
-        raise await with_role(platform, failure[1], *calls[failure[0]])
+        raise await with_role(platform, revert, to, data) from None
+    if len(calls) == 1:
+        return
+    failure = await _first_failure(platform, calls, sender)
+    if failure is not None:
+        index, error = failure
+        to, data = calls[index]
+        raise await with_role(platform, error, to, data)
 
 
 async def with_role(
@@ -65,7 +71,10 @@ async def _first_failure(
         return None
     for index, result in enumerate(simulated["calls"]):
         if int(result["status"], 16) == 0:
-            data = (result.get("error") or {}).get("data") or result["returnData"]
-            # Without data, the node's gas limit for simulations may be the cause.
-            return (index, decode_revert(bytes.fromhex(data[2:]))) if data != "0x" else None
+            error = result.get("error") or {}
+            data = error.get("data") or result["returnData"]
+            if data == "0x":
+                # Without data, the node's gas limit for simulations may be the cause.
+                return None
+            return index, decode_revert(bytes.fromhex(data[2:]))
     return None

@@ -89,7 +89,10 @@ _REFUSALS: Final[Mapping[str, Refusal]] = {
 def refusal_of(message: str) -> Refusal:
     """Classify a node's error message for `eth_sendRawTransaction`."""
     lowered = message.lower()
-    return next((one for words, one in _REFUSALS.items() if words in lowered), Refusal.OTHER)
+    for words, refusal in _REFUSALS.items():
+        if words in lowered:
+            return refusal
+    return Refusal.OTHER
 
 
 def gas_limit_of(data: bytes, estimate: int) -> int:
@@ -126,14 +129,10 @@ class Transaction:
 
     def signed(self, signature: Signature) -> SignedTransaction:
         """Attach the sender's signature, without verifying it."""
-        raw = _TYPE + rlp.encode(
-            [
-                *self._fields(),
-                signature[64] - 27,
-                int.from_bytes(signature[:32], "big"),
-                int.from_bytes(signature[32:64], "big"),
-            ]
-        )
+        r = int.from_bytes(signature[:32], "big")
+        s = int.from_bytes(signature[32:64], "big")
+        y_parity = signature[64] - 27
+        raw = _TYPE + rlp.encode([*self._fields(), y_parity, r, s])
         return SignedTransaction(raw, keccak256(raw), self.nonce)
 
     def request(self, sender: Address) -> dict[str, Any]:

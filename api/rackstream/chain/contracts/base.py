@@ -18,9 +18,7 @@ from rackstream.chain.contracts.view_names import (
 )
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.plan import Step
-from rackstream.chain.views import (
-    Log,
-)
+from rackstream.chain.views import Log
 from rackstream.types import Address, Digest
 
 At = int | str
@@ -56,7 +54,8 @@ class Contract:
 
     def step(self, function: str, *arguments: object, text: str) -> Step:
         """Build a plan's step that calls `function`. `text` describes it to the user."""
-        return Step(self.address, self.encode(function, *arguments), text, function == "approve")
+        data = self.encode(function, *arguments)
+        return Step(self.address, data, text, is_approval=function == "approve")
 
     @overload
     async def read(self, function: IntegerView, *arguments: object, block: At = ...) -> int: ...
@@ -154,5 +153,5 @@ class Contract:
         ]
 
     def _decoded(self, log: Log) -> DecodedEvent:
-        event = next(e for e in self.abi.events.values() if e.topic == log.topics[0])
+        event = next(event for event in self.abi.events.values() if event.topic == log.topics[0])
         return DecodedEvent(event.name, event.decode(log.topics, log.data), log)

@@ -39,11 +39,11 @@ class ClusterRegistry(Contract):
     async def cluster(self, cluster_id: int, *, block: At = "latest") -> Cluster:
         status, first, last, authorised, share = await self.read("cluster", cluster_id, block=block)
         return Cluster(
-            ClusterStatus(status),
-            first,
-            last,
-            authorised,
-            None if share == ZERO_ADDRESS else share,
+            status=ClusterStatus(status),
+            first_epoch=first,
+            last_epoch=last,
+            authorised_shares=authorised,
+            share=None if share == ZERO_ADDRESS else share,
         )
 
     async def epoch_range(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
@@ -127,7 +127,9 @@ class MetricsOracle(Contract):
     async def posted_call(self, tx_hash: bytes) -> PostedCall | None:
         """Decode a transaction's `postReport` arguments. Return None for any other call."""
         calldata = await self.client.calldata(tx_hash, self.address)
-        arguments = calldata and self.abi.functions["postReport"].decode_arguments(calldata)
+        if not calldata:
+            return None
+        arguments = self.abi.functions["postReport"].decode_arguments(calldata)
         if not arguments:
             return None
         header, figures, signatures = arguments
@@ -194,7 +196,8 @@ class ClusterShare(Contract):
         """Simulate a claim by `owner`, and return the amount paid. Raises ContractReverted."""
         data = self.encode_claim_for(owner)
         answer = await self.client.call(self.address, data, sender=owner, block=block)
-        return int(self.abi.functions["claimFor"].decode(answer)[0])
+        (paid_usd6,) = self.abi.functions["claimFor"].decode(answer)
+        return int(paid_usd6)
 
     def encode_claim_for(self, owner: Address) -> bytes:
         return self.encode("claimFor", owner)

@@ -94,7 +94,9 @@ class InferencePayments(Contract):
         """Decode a `collect` transaction into its vouchers and the (cluster, model) pairs paid.
         Return None for any other transaction. Raises InvalidInput or UndecodableAnswer."""
         calldata = await self.client.calldata(tx_hash, self.address)
-        arguments = calldata and self.abi.functions["collect"].decode_arguments(calldata)
+        if not calldata:
+            return None
+        arguments = self.abi.functions["collect"].decode_arguments(calldata)
         if not arguments:
             return None
         vouchers, works, _ = arguments
@@ -112,13 +114,17 @@ class InferencePayments(Contract):
             for event in events
             if event.name == "VoucherShort"
         }
-        return None if call is None else breakdown_of(*call, collected.fields["entries"], short)
+        if call is None:
+            return None
+        vouchers, works = call
+        return breakdown_of(vouchers, works, collected.fields["entries"], short)
 
     def payers_in(self, events: Iterable[DecodedEvent]) -> set[Address]:
         """Return the payers whose balance or channels were changed by these events."""
         payers: set[Address] = set()
         for event in events:
             if event.name in ("VouchersCollected", "Credited"):
+                # The upper 160 bits of an entry are the payer's address.
                 payers.update(
                     to_address((entry >> 96).to_bytes(20)) for entry in event.fields["entries"]
                 )

@@ -6,9 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from rackstream.chain.contracts.base import ZERO_ADDRESS, At, Contract
-from rackstream.chain.views import (
-    Log,
-)
+from rackstream.chain.views import Log
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.signing.hashing import keccak256
@@ -85,18 +83,19 @@ class Stablecoin(Contract):
             except ContractReverted as error:
                 # Some proxies name the missing function.
                 responses.append(error.message.replace(selector.hex(), ""))
-        return responses[0] != responses[1]
+        to_real_function, to_unknown_function = responses
+        return to_real_function != to_unknown_function
 
     def encode_transfer_with_authorization(self, payment: ExactPayment) -> bytes:
-        one = payment.authorization
+        authorization = payment.authorization
         return self.encode(
             _TRANSFER_WITH_AUTHORIZATION,
-            one.payer,
-            one.to,
-            one.value,
-            one.valid_after,
-            one.valid_before,
-            one.nonce,
+            authorization.payer,
+            authorization.to,
+            authorization.value,
+            authorization.valid_after,
+            authorization.valid_before,
+            authorization.nonce,
             payment.signature,
         )
 
@@ -121,8 +120,8 @@ class Stablecoin(Contract):
         the stablecoin emits them. Otherwise one transfer could be counted for several
         authorisations.
         """
-        one = authorization
-        used = "AuthorizationUsed", {"authorizer": one.payer, "nonce": bytes(one.nonce)}
-        moved = "Transfer", {"from": one.payer, "to": one.to, "value": one.value}
+        payer = authorization.payer
+        used = "AuthorizationUsed", {"authorizer": payer, "nonce": bytes(authorization.nonce)}
+        moved = "Transfer", {"from": payer, "to": authorization.to, "value": authorization.value}
         events = [(event.name, event.fields) for event in self.decode_logs(logs)]
-        return any(pair == (used, moved) for pair in pairwise(events))
+        return (used, moved) in pairwise(events)

@@ -3,8 +3,8 @@
 A node can leave events out of a valid answer. A missing payment then looks unpaid.
 
 1. Add up the events, and compare the sum with the contract's state at the same block.
-2. If they differ, ask every node again: for the recent blocks first, then for each gap. What turns
-   up also repairs the event cache.
+2. If they differ, ask every node again: for the recent blocks first, then for each gap. The events
+   that turn up also repair the event cache.
 3. If they still differ, raise MissingEvents.
 """
 
@@ -51,7 +51,7 @@ class Total:
     Attributes:
         what: The figure's name, for messages.
         cluster_id: If given, only events with this first indexed field count.
-        change: Returns what an event adds to the figure.
+        change: Returns the amount that an event adds to the figure.
         state: Reads the figure at a block.
         running: Returns the figure after an event, if events state it. It locates a gap.
     """
@@ -89,9 +89,11 @@ class Total:
     async def completed(
         self, events: list[DecodedEvent], block: int, after: DecodedEvent | None = None
     ) -> list[DecodedEvent]:
-        """Add what `events` lack between the event `after` and `block`. Raises MissingEvents."""
+        """Return `events`, plus any that they lack from the event `after` up to `block`. Raises
+        MissingEvents."""
         opening = self.running(after) if self.running and after else 0
         position = after.position if after else (self.start, -1)
+        first_block, _ = position
         attempt = 0
         while True:
             computed = opening + sum(map(self.change, events))
@@ -101,9 +103,11 @@ class Total:
             if attempt == len(_RETRY_SECONDS):
                 raise MissingEvents(self._subject, self.what, computed, reported)
             await asyncio.sleep(_RETRY_SECONDS[attempt])
-            oldest = 0 if attempt else block - RECENT_BLOCKS
+            # The first attempt reads only the recent blocks again.
+            oldest = block - RECENT_BLOCKS if attempt == 0 else 0
             known = {event.position: event for event in events}
-            for first, last in self._gaps(events, (position[0], opening), (block, reported)):
+            gaps = self._gaps(events, start=(first_block, opening), end=(block, reported))
+            for first, last in gaps:
                 found = await self.contract.events_again(
                     self.names, range(max(first, oldest), last + 1), self.first_indexed
                 )
@@ -186,7 +190,8 @@ def capital_claims(platform: Platform, cluster_id: int) -> Total:
 
 
 def supplier_funds(platform: Platform, cluster_id: int) -> Total:
-    """A change of supplier resets the paid and the returned sum, but keeps their difference."""
+    """The money released to the supplier, less the money returned. A change of supplier resets
+    both sums, but keeps their difference."""
     contract = platform.contract("Offering")
     signs = {"MoneyReleased": 1, "MoneyReturned": -1}
 
@@ -211,7 +216,7 @@ def repayments(facility: Contract, start: int) -> Total:
 
 
 def loan_deposits(facility: Contract, start: int) -> Total:
-    """A loan's vault shares are created by deposits alone, and are never burnt."""
+    """The supply of a loan's vault shares. Only deposits create them, and none are burnt."""
     return Total(
         what="vault shares",
         contract=facility,
@@ -223,11 +228,13 @@ def loan_deposits(facility: Contract, start: int) -> Total:
 
 
 def share_supply(share: Contract, start: int) -> Total:
-    """Only transfers that issue or burn shares are checked."""
+    """The supply of a cluster's shares. Only transfers that issue or burn shares are checked."""
 
     def change(event: DecodedEvent) -> int:
-        sign = (event.fields["from"] == ZERO_ADDRESS) - (event.fields["to"] == ZERO_ADDRESS)
-        return int(sign * event.fields["value"])
+        value = int(event.fields["value"])
+        issued = value if event.fields["from"] == ZERO_ADDRESS else 0
+        burnt = value if event.fields["to"] == ZERO_ADDRESS else 0
+        return issued - burnt
 
     return Total(
         what="shares",
@@ -267,14 +274,14 @@ def legal_orders(platform: Platform) -> Total:
 
 
 def leases(platform: Platform, names: Sequence[str]) -> Total:
-    """Of the events `names`, only those of new leases are checked."""
+    """The number of leases. All events in `names` are read, but only `Rented` is checked."""
     contract = platform.contract("Leases")
     return Total(
         what="leases",
         contract=contract,
         names=names,
         start=platform.block_of("Leases"),
-        change=lambda event: event.name == "Rented",
+        change=lambda event: 1 if event.name == "Rented" else 0,
         state=_state(contract, "leaseCount"),
     )
 
@@ -308,6 +315,8 @@ def _field(name: str) -> _Measure:
 def _state(contract: Contract, function: str, *arguments: int, member: str | None = None) -> _State:
     async def read(block: int) -> int:
         value = await contract.read(function, *arguments, block=block)
-        return int(getattr(value, member) if member else value)
+        if member:
+            value = getattr(value, member)
+        return int(value)
 
     return read

@@ -112,14 +112,23 @@ class DeployedReleases:
             return self.current()
         if entry.release is not None:
             return contract_releases.load(entry.release)
+        return self._of_unnamed()
+
+    def _of_unnamed(self) -> Release:
+        """Find the release of the entries that name none: the one that matches most of them."""
         unnamed = {
             key: other for key, other in self.deployment.released.items() if other.release is None
         }
 
-        def recognised(release: Release) -> int:
+        def count_matches(release: Release) -> int:
             hashes = {name: code.source_hash for name, code in release.contracts.items()}
-            return sum(hashes.get(name_in(key)) == unnamed[key].source_hash for key in unnamed)
+            matches = [
+                key
+                for key, entry in unnamed.items()
+                if hashes.get(name_in(key)) == entry.source_hash
+            ]
+            return len(matches)
 
         # On a tie the oldest release wins, because only the first release's records lack names.
         finished = [contract_releases.load(name) for name in contract_releases.finished()]
-        return max([*finished, self.current()], key=recognised)
+        return max([*finished, self.current()], key=count_matches)

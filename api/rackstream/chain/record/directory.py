@@ -67,7 +67,9 @@ _PARALLEL: Final = 4
 
 def file_url(url: str) -> str:
     """Return the platform file's URL. If `url` has no path, the standard path is appended."""
-    return url if urlsplit(url).path.strip("/") else url.rstrip("/") + PATH
+    if urlsplit(url).path.strip("/"):
+        return url
+    return url.rstrip("/") + PATH
 
 
 def path_of(chain_id: int, oracle: Address) -> Path:
@@ -85,12 +87,12 @@ class Directory:
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
         self._client = client
         self._oracle = MetricsOracle(client, oracle)
-        self.url = url and file_url(url)
+        self.url = file_url(url) if url else url
         self._path = path_of(client.chain_id, oracle)
         self._known: dict[object, Announcement] = {}
         self._published: list[Announcement] = []
         self.failure: str | None = None
-        """Why the last download of the platform file failed, if it did."""
+        """The error of the last download of the platform file, or None if it worked."""
         self.members: Sequence[Address] = ()
         self.reporters = {entry.signer: entry.url for entry in self.stored("reporter")}
         self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
@@ -115,7 +117,7 @@ class Directory:
             entry for entry in self._published if entry.service == service and self._is_new(entry)
         ]
         signed = [entry for entry in new[:MAX_ENTRIES] if self._is_signed(entry)]
-        valid = await self._with_job(service, [*self.stored(service), *signed])
+        valid = await self._with_role(service, [*self.stored(service), *signed])
         if any(map(self._is_new, valid)):
             self._store(valid)
         return [entry for entry in valid if self._known[entry.subject] == entry]
@@ -127,7 +129,7 @@ class Directory:
         signer = announcement.signer
         if not self._is_signed(announcement):
             raise BadSignature(f"{signer} has not signed this for this platform", value=signer)
-        if not await self._with_job(service, [announcement]):
+        if not await self._with_role(service, [announcement]):
             raise NotAuthorised(f"{signer} may not announce this {service} URL", value=signer)
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:
             raise Oversized(f"{service} URLs", MAX_ENTRIES + 1, MAX_ENTRIES)
@@ -137,7 +139,8 @@ class Directory:
 
     def _require_room(self, party: Announcement) -> None:
         others = [entry for entry in self.stored("party") if entry.signer != party.signer]
-        if sum(entry.cluster_id == party.cluster_id for entry in others) >= MAX_PARTIES:
+        in_cluster = [entry for entry in others if entry.cluster_id == party.cluster_id]
+        if len(in_cluster) >= MAX_PARTIES:
             raise Oversized(f"names for cluster {party.cluster_id}", MAX_PARTIES + 1, MAX_PARTIES)
 
     async def announce(
@@ -149,7 +152,8 @@ class Directory:
         known = self._known.get(wanted.subject)
         if known and known.content == wanted.content:
             return known
-        wanted = replace(wanted, number=max(wanted.number, known.number + 1 if known else 0))
+        min_number = known.number + 1 if known else 0
+        wanted = replace(wanted, number=max(wanted.number, min_number))
         signed = replace(wanted, signature=await sign(self._message(wanted)))
         await self.accept(signed)
         return signed
@@ -203,7 +207,8 @@ class Directory:
                 found.append(Announcement.from_json(entry, self._client.chain_id))
         return found
 
-    async def _with_job(self, service: Service, entries: list[Announcement]) -> list[Announcement]:
+    async def _with_role(self, service: Service, entries: list[Announcement]) -> list[Announcement]:
+        """Select the announcements whose signer has the service's role on chain."""
         if service == "party":
             return entries
         if service == "reporter":
@@ -211,12 +216,12 @@ class Directory:
             return [entry for entry in entries if entry.signer in self.members]
         authority = Authority(self._client, await self._oracle.read("authority"))
 
-        async def has_job(entry: Announcement) -> bool:
+        async def has_role(entry: Announcement) -> bool:
             if service == "gateway":
                 return await authority.is_operator(entry.signer, entry.cluster_id)
             return await authority.has_role(KYC_PROVIDER_ROLE, entry.signer)
 
-        answers = await map_concurrently(has_job, entries, _PARALLEL)
+        answers = await map_concurrently(has_role, entries, _PARALLEL)
         return [entry for entry, is_valid in zip(entries, answers, strict=True) if is_valid]
 
     def _message(self, announcement: Announcement) -> TypedMessage:

@@ -44,8 +44,10 @@ class Journal:
 
     def entries(self, account: Address) -> list[Entry]:
         """List an account's entries, the lowest nonce first."""
+        if self._folder is None:
+            return []
         found = []
-        for file in self._folder.glob(f"{account}-*") if self._folder else ():
+        for file in self._folder.glob(f"{account}-*"):
             with suppress(ValueError):
                 _, nonce, tx_hash = file.name.split("-")
                 found.append(Entry(int(nonce), bytes.fromhex(tx_hash)))

@@ -19,7 +19,7 @@ FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.urls"
 
 @dataclass(frozen=True)
 class LocalUrls:
-    """`command` starts the system again."""
+    """The URLs of the chain and the reporters, and the command that starts the system again."""
 
     chain: str
     reporters: list[str]

@@ -68,10 +68,11 @@ async def recover(platform: Platform) -> list[str]:
         address = created_address(pending.deployer, nonce)
         if not await client.code_at(address, head):
             continue
-        block = await _block_of(client, pending.deployer, nonce, pending.from_block, head)
+        block = await _block_of(client, pending.deployer, nonce, low=pending.from_block, high=head)
         transaction = await _transaction_of(client, pending.deployer, nonce, block)
         data = hex_bytes(transaction["input"])
-        if key := await add_created(platform, address, block, transaction["hash"], data):
+        key = await add_created(platform, address, block, tx_hash=transaction["hash"], data=data)
+        if key:
             recovered.append(key)
     finish(platform)
     return recovered
@@ -92,12 +93,15 @@ async def add_created(
             continue
         if not data.startswith(released.creation_code):
             continue
-        values = decode(list(map(type_of, released.inputs)), data[len(released.creation_code) :])
+        names = [parameter["name"] for parameter in released.inputs]
+        types = [type_of(parameter) for parameter in released.inputs]
+        values = decode(types, data.removeprefix(released.creation_code))
         # The third argument of a share is its cluster.
         key = share_key(values[2]) if name == SHARE else name
         if key not in deployment.released:
-            arguments = dict(zip((part["name"] for part in released.inputs), values, strict=True))
-            if not (code := await platform.client.code_at(address)):
+            arguments = dict(zip(names, values, strict=True))
+            code = await platform.client.code_at(address)
+            if not code:
                 raise ChainUnavailable(
                     platform.client.node.url,
                     f"it lags, and does not have {key} at {address} yet. Run this again",
@@ -134,11 +138,13 @@ def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:
 def _add(platform: Platform, key: str, entry: ContractRecord) -> None:
     deployment = platform.deployment
     if key.startswith(SHARE):
-        cluster_id = int(key.partition(":")[2])
-        changed = replace(deployment, shares={**deployment.shares, cluster_id: entry})
+        _, _, cluster_id = key.partition(":")
+        changed = replace(deployment, shares={**deployment.shares, int(cluster_id): entry})
     else:
         changed = replace(deployment, contracts={**deployment.contracts, key: entry})
-    save(platform, replace(changed, stablecoin=entry.address) if key == "TestUsd" else changed)
+    if key == "TestUsd":
+        changed = replace(changed, stablecoin=entry.address)
+    save(platform, changed)
 
 
 async def _block_of(client: ChainClient, deployer: Address, nonce: int, low: int, high: int) -> int:
@@ -155,12 +161,11 @@ async def _block_of(client: ChainClient, deployer: Address, nonce: int, low: int
 async def _transaction_of(
     client: ChainClient, deployer: Address, nonce: int, block: int
 ) -> Mapping[str, str]:
-    whole = await client.request("eth_getBlockByNumber", [hex(block), True])
-    for transaction in whole["transactions"] if whole else ():
-        if (
-            transaction["from"].lower() == deployer.lower()
-            and int(transaction["nonce"], 16) == nonce
-        ):
+    answer = await client.request("eth_getBlockByNumber", [hex(block), True])
+    transactions = answer["transactions"] if answer else ()
+    for transaction in transactions:
+        is_from_deployer = transaction["from"].lower() == deployer.lower()
+        if is_from_deployer and int(transaction["nonce"], 16) == nonce:
             return dict(transaction)
     raise DeploymentError(
         f"the node has no transaction with nonce {nonce} of {deployer} in block {block}: an"

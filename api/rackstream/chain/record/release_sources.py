@@ -87,13 +87,14 @@ def _input_of(
     def imported(importer: str, target: str) -> str:
         if target.startswith("."):
             return posixpath.normpath(posixpath.join(posixpath.dirname(importer), target))
-        prefix, folder = next(pair for pair in remappings if target.startswith(pair[0]))
+        prefix, folder = next((old, new) for old, new in remappings if target.startswith(old))
         return str(folder) + target.removeprefix(prefix)
 
     waiting = list(paths)
     contents: dict[str, str] = {}
     while waiting:
-        if (path := waiting.pop()) not in contents:
+        path = waiting.pop()
+        if path not in contents:
             contents[path] = read(path)
             waiting += (imported(path, target) for target in _IMPORT.findall(contents[path]))
     return {

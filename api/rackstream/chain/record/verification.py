@@ -160,7 +160,8 @@ async def past_transaction(
         pass
     if block > (await client.block()).number:
         return None
-    if (transactions := await client.transactions_in(block)) is None:
+    transactions = await client.transactions_in(block)
+    if transactions is None:
         raise HistoryMissing(client.node.host, block)
     return next((sent for sent in transactions if sent["hash"] == tx_hash.lower()), None)
 
@@ -208,18 +209,20 @@ async def _creation_findings(
 def _wiring_findings(
     deployment: Deployment, key: str, record: ContractRecord, released: ReleasedContract
 ) -> list[Finding]:
+    """Check that each constructor argument that names a contract has its recorded address."""
+
     def address_of(name: str) -> str:
         if name == "stablecoin":
             return str(deployment.stablecoin)
         other = deployment.contracts.get(name)
         return str(other.address) if other else f"a recorded {name}"
 
-    built_on = {
-        name: address_of(source)
-        for name, source in zip(record.constructor_arguments, released.constructor, strict=False)
-        if source == "stablecoin" or source[0].isupper()
-    }
-    if built_on.items() <= record.constructor_arguments.items():
+    built_on = {}
+    for name, source in zip(record.constructor_arguments, released.constructor, strict=False):
+        is_contract = source == "stablecoin" or source[0].isupper()
+        if is_contract:
+            built_on[name] = address_of(source)
+    if all(record.constructor_arguments[name] == address for name, address in built_on.items()):
         return []
     expected = ", ".join(f"{name}={address}" for name, address in built_on.items())
     return [Finding(key, "arguments", _shown(record), expected)]
