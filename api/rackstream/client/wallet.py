@@ -11,7 +11,7 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_accounts import with_delegation
 from rackstream.chain.contracts import InferencePayments, Stablecoin
-from rackstream.chain.transactions import Transaction, sign_transaction
+from rackstream.chain.transactions import Transaction, gas_limit_of, sign_transaction
 from rackstream.chain.views import PayerAccount, Receipt
 from rackstream.client.voucher_channel import Terms
 from rackstream.domain.payments.deposits import DepositAuthorization
@@ -23,9 +23,6 @@ from rackstream.errors import ChainTimeout, ContractReverted
 from rackstream.types import Address, Signature
 
 MINED_SECONDS: Final = 180.0
-
-# A margin on the gas estimate, because transactions mined in between can raise the gas needed.
-_GAS_PERCENT: Final = 125
 
 
 class Wallet:
@@ -164,6 +161,7 @@ class Wallet:
         return await self._send(self._terms.payments, self._payments.encode(function, *arguments))
 
     async def _send(self, to: Address, data: bytes) -> Receipt:
+        """Send one transaction and wait for it. The README says why `chain.signer` is not used."""
         gas = await self._client.estimate_gas(to, data, sender=self.address)
         signed = sign_transaction(
             self._signer,
@@ -172,7 +170,7 @@ class Wallet:
                 nonce=await self._client.nonce_of(self.address, "pending"),
                 to=to,
                 data=data,
-                gas_limit=gas * _GAS_PERCENT // 100,
+                gas_limit=gas_limit_of(data, gas),
                 fees=await self._client.fees(),
             ),
         )
