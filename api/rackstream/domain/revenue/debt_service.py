@@ -59,8 +59,11 @@ class DebtService:
 
     def burden_up(self, now: int) -> int:
         """Return the larger of the next instalment and the mean of all remaining instalments."""
-        left = [part.amount_usd6 for part in self.instalments() if part.due_at > now]
-        return max(left[0], -(-sum(left) // len(left))) if left else 0
+        remaining = [part.amount_usd6 for part in self.instalments() if part.due_at > now]
+        if not remaining:
+            return 0
+        mean_up = -(-sum(remaining) // len(remaining))
+        return max(remaining[0], mean_up)
 
     def cure_up(self, debt_usd6: int, now: int, grace: int, lasting: int) -> int:
         """Compute the payment that keeps the loan out of default for the next `lasting` seconds."""
@@ -72,13 +75,15 @@ class DebtService:
         """Compute the seconds overdue. The loan defaults if they exceed the grace period."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
+        # Bisect for the shortest delay at which the schedule allows this debt.
         low = 0
         high = now
         while high - low > 1:
             middle = (low + high) // 2
-            low, high = (
-                (low, middle) if self._is_in_order(debt_usd6, now, middle) else (middle, high)
-            )
+            if self._is_in_order(debt_usd6, now, middle):
+                high = middle
+            else:
+                low = middle
         return high
 
     def _is_in_order(self, debt_usd6: int, now: int, late: int) -> bool:
@@ -91,21 +96,23 @@ class DebtService:
         # The area below the table, in principal × seconds. Its lines bend at the periods' ends.
         bends = (self.starts_at + n * PERIOD_SECONDS for n in range(len(self.table) + 1))
         seconds = sorted({start, end, *(bend for bend in bends if start < bend < end)})
-        doubled = sum(
+        twice_area = sum(
             (self._scaled_principal(before) + self._scaled_principal(after)) * (after - before)
             for before, after in pairwise(seconds)
         )
         scale = 2 * BPS * PERIOD_SECONDS * INTEREST_SCALE
-        return principal - (-self.lent_usd6 * self.rate_bps * doubled // scale)
+        interest = -(-self.lent_usd6 * self.rate_bps * twice_area // scale)
+        return principal + interest
 
     def _scaled_principal(self, second: int) -> int:
         """Return the fraction of the loan that may still be owed, scaled by BPS ×
         PERIOD_SECONDS."""
-        period, into = divmod(max(second - self.starts_at, 0), PERIOD_SECONDS)
+        period, elapsed = divmod(max(second - self.starts_at, 0), PERIOD_SECONDS)
         if period >= len(self.table):
             return 0
-        before, after = ((BPS, *self.table)[period + step] for step in (0, 1))
-        return before * (PERIOD_SECONDS - into) + after * into
+        before = self.table[period - 1] if period else BPS
+        after = self.table[period]
+        return before * (PERIOD_SECONDS - elapsed) + after * elapsed
 
 
 def interest_up(principal_usd6: int, rate_bps: int, seconds: int) -> int:

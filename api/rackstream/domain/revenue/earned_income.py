@@ -30,7 +30,8 @@ class IncomeIndex:
     index_remainder: int = 0
     rate: int = 0
     funding_remainder: int = 0
-    # In stream time, which stands still while money waits for holders.
+    # The stream's clock stands still while money waits for holders. `checkpoint` is a time on that
+    # clock, and `behind` is the number of seconds by which it lags Unix time.
     checkpoint: int = 0
     behind: int = 0
     rates_by_end: dict[int, int] = field(default_factory=dict)

@@ -89,8 +89,10 @@ class LoanModel:
 
     def due(self, now: int) -> int:
         """Return the total that the waterfall should have paid to this loan by `now`."""
-        may_stand = 0 if self.is_swept or self.is_called else self.service.scheduled_down(now)
-        return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
+        principal_due = self.service.lent_usd6
+        if not self.is_swept and not self.is_called:
+            principal_due -= self.service.scheduled_down(now)
+        return max(0, self.interest_at(now) + principal_due - self.prepaid)
 
     def owed(self, now: int) -> int:
         """Return the principal and interest still owed. A payment from the waterfall is subtracted
@@ -178,8 +180,8 @@ class LifeModel:
         return energy + gpu_seconds * terms.contracted_rate_usd6_per_gpu_hour * (COST_SCALE // HOUR)
 
     def _reported_cost(self) -> int:
-        most = self.terms.gpu_count * self.terms.gpu_max_power_watts * self.hours
-        return self._cost(self.available_gpu_seconds, min(self.energy_wh, most) * HOUR)
+        max_wh = self.terms.gpu_count * self.terms.gpu_max_power_watts * self.hours
+        return self._cost(self.available_gpu_seconds, min(self.energy_wh, max_wh) * HOUR)
 
     @property
     def operator_earned(self) -> int:
@@ -189,15 +191,16 @@ class LifeModel:
     def operator_due(self, now: int) -> int:
         """Return the operator's cost up to `now`, rounded up. For the time that has no report yet,
         assume the highest possible cost."""
-        seconds = self.hours * HOUR
-        most = self.terms.gpu_count * self.terms.gpu_max_power_watts
-        final = self._reported_cost()
+        reported_cost = self._reported_cost()
         if self.last_hour is not None and self.hours >= self.last_hour:
-            return final // COST_SCALE
-        since = now - self.starts_at - seconds
+            return reported_cost // COST_SCALE
+        live_seconds = now - self.starts_at
         if self.last_hour is not None:
-            since = min(since, self.last_hour * HOUR - seconds)
-        return _up(final + self._cost(self.terms.gpu_count * since, most * since), COST_SCALE)
+            live_seconds = min(live_seconds, self.last_hour * HOUR)
+        unreported_seconds = live_seconds - self.hours * HOUR
+        gpu_seconds = self.terms.gpu_count * unreported_seconds
+        unreported_cost = self._cost(gpu_seconds, gpu_seconds * self.terms.gpu_max_power_watts)
+        return _up(reported_cost + unreported_cost, COST_SCALE)
 
     def short_usd6(self, now: int) -> tuple[int, int]:
         """The unpaid amounts that are due to the operator and to the lenders."""
@@ -241,7 +244,7 @@ class LifeModel:
         then."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
-        self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
+        self.stream.add((rate * (end - now)) << (INDEX_BITS - RATE_BITS))
 
     def sweep(self, is_on: bool, now: int) -> None:
         """Start or stop the cash sweep: spare income repays the most junior unpaid loan early."""
@@ -280,7 +283,8 @@ class LifeModel:
         for loan in self.loans:
             left -= loan.repay(left, now)
         lenders = price - left
-        operator = min(left, self.short_usd6(now)[0])
+        operator_shortfall, _ = self.short_usd6(now)
+        operator = min(left, operator_shortfall)
         if operator:
             self.receive(operator)
             self.distribute(now)
@@ -329,33 +333,38 @@ def paydays(
     for month in months:
         since = model.starts_at + model.hours * HOUR
         now = since + month.hours * HOUR
-        costs = model.operator_due(since)
-        before = model.operator, model.lenders, model.reserve, model.holders
+        cost_before = model.operator_due(since)
+        operator_before = model.operator
+        lenders_before = model.lenders
+        reserve_before = model.reserve
+        holders_before = model.holders
         owing = [loan for loan in model.loans if loan.owed(since)]
-        due = sum(
-            loan.interest_at(now)
-            - loan.interest_at(since)
-            + loan.service.scheduled_down(since)
-            - loan.service.scheduled_down(now)
-            for loan in owing
-        )
+        due = sum(_debt_service_usd6(loan, since, now) for loan in owing)
         was_default = any(loan.is_in_default(max(now - DAY, since)) for loan in owing)
         model.report(month.hours, month.energy_wh)
         model.receive(month.paid_usd6)
         if model.cushion:
             model.give_back(now)
         model.distribute(now)
-        coverage = coverage_down(month.earned_usd6 - (model.operator_due(now) - costs), due)
+        cost = model.operator_due(now) - cost_before
+        coverage = coverage_down(month.earned_usd6 - cost, due)
         for loan in model.loans:
             loan.book(now)
         if sweep_below_bps and coverage is not None:
             model.sweep(coverage < sweep_below_bps, now)
         yield Payday(
             income_usd6=month.paid_usd6,
-            operator_usd6=model.operator - before[0],
-            lenders_usd6=model.lenders - before[1],
-            reserve_usd6=model.reserve - before[2],
-            holders_usd6=model.holders - before[3],
+            operator_usd6=model.operator - operator_before,
+            lenders_usd6=model.lenders - lenders_before,
+            reserve_usd6=model.reserve - reserve_before,
+            holders_usd6=model.holders - holders_before,
             coverage_bps=coverage,
             is_default=was_default or any(loan.is_in_default(now) for loan in owing),
         )
+
+
+def _debt_service_usd6(loan: LoanModel, start: int, end: int) -> int:
+    """Return the interest and the scheduled principal that fall due between two Unix times."""
+    interest = loan.interest_at(end) - loan.interest_at(start)
+    principal = loan.service.scheduled_down(start) - loan.service.scheduled_down(end)
+    return interest + principal

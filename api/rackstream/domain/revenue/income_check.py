@@ -17,7 +17,7 @@ that is 72 %, so an operator that passes on half cannot reach 75 % by its timing
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import accumulate
@@ -39,8 +39,8 @@ UNCHECKED_DAYS: Final = 45
 """The age of a cluster, in days, from which the result `unchecked` counts as a warning."""
 
 PROOF_DAYS: Final = 120
-"""The same age for income that is neither low nor enough. Before it, that is usual for an honest
-operator whose first payments were late."""
+"""Replaces UNCHECKED_DAYS if the income was compared, and is neither low nor enough. That result is
+usual for a young cluster whose operator is honest, but made the first payments late."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
 """The days of history needed: those that are compared, and one earlier month as a benchmark."""
@@ -75,7 +75,9 @@ class Yardstick(NamedTuple):
         return self._rent_down_usd6(day, day.contracted_gpu_seconds * self.sold_bps // BPS)
 
     def _rent_down_usd6(self, day: Day, gpu_seconds: int) -> int:
-        months = max(day.number - self.since, 0) // MONTH_DAYS if self.change_bps else 0
+        months = 0
+        if self.change_bps:
+            months = max(day.number - self.since, 0) // MONTH_DAYS
         rent = rent_after_down(self.rent_usd6, self.change_bps, months)
         return rent * gpu_seconds // EPOCH_SECONDS
 
@@ -125,7 +127,7 @@ class IncomeCheck:
 
     @property
     def is_warning(self) -> bool:
-        is_compared = self.expected_usd6 and self.yardstick is not Basis.HISTORY
+        is_compared = self.expected_usd6 != 0 and self.yardstick is not Basis.HISTORY
         patience_days = PROOF_DAYS if is_compared else UNCHECKED_DAYS
         is_overdue = self.result is Result.UNCHECKED and self.age_days >= patience_days
         return is_overdue or self.result is Result.LOW
@@ -149,7 +151,7 @@ def income_days(
         day: hidden[day] + sum(hour.figures.busy_gpu_seconds for hour in metered[day])
         for day in known
     }
-    received = dict.fromkeys(known, 0)
+    received: Counter[int] = Counter()
     stated = set[int]()
     arrived: Counter[int] = Counter()
     for payment in payments:
@@ -159,13 +161,10 @@ def income_days(
             arrived[day] += net_usd6 // len(spread)
         period = _days_of(payment, first)
         days = _overlap(period, known)
-        busy_in_period = sum(busy[day] for day in days)
-        known_part_usd6 = net_usd6 * len(days) // (len(period) or 1)
-        for day in days:
-            if busy_in_period:
-                received[day] += known_part_usd6 * busy[day] // busy_in_period
-            else:
-                received[day] += known_part_usd6 // len(days)
+        if not days:
+            continue
+        known_part_usd6 = net_usd6 * len(days) // len(period)
+        received.update(_split_down(known_part_usd6, days, busy))
         if payment.source is Source.OUTSIDE:
             stated.update(days)
     return [
@@ -184,13 +183,21 @@ def income_days(
     ]
 
 
+def _split_down(usd6: int, days: range, busy: Mapping[int, int]) -> dict[int, int]:
+    """Divide an amount among `days` in proportion to their busy time, or evenly if all are idle."""
+    total_busy = sum(busy[day] for day in days)
+    if not total_busy:
+        return dict.fromkeys(days, usd6 // len(days))
+    return {day: usd6 * busy[day] // total_busy for day in days}
+
+
 def _overlap(days: range, others: range) -> range:
     return range(max(days.start, others.start), min(days.stop, others.stop))
 
 
 def _arrival_days(payment: Payment) -> range:
     """Return the days over which a payment is spread by its arrival. Gateways and leases pay as
-    they earn. A prepayment of several months is spread over as many."""
+    they earn. A prepayment of several months is spread over that many months."""
     stop = payment.epoch // 24 + 1
     if not payment.is_direct and payment.source is not Source.OUTSIDE:
         return range(stop - 1, stop)
@@ -202,10 +209,13 @@ def _days_of(payment: Payment, first: Epoch) -> range:
     """Return the days that a payment is for. If income from outside states no period, it is for the
     last 30 days."""
     stop = payment.epoch // 24 + 1
-    start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
         start = payment.period.start // 24
         stop = payment.period.stop // 24
+    elif payment.source is Source.OUTSIDE:
+        start = stop - MONTH_DAYS
+    else:
+        start = stop - 1
     return range(max(start, first // 24), stop)
 
 
@@ -242,9 +252,10 @@ def _by_stated_days(days: Sequence[Day], age_days: int, yardstick: Yardstick) ->
     due_end = len(days) - 1 - LATE_DAYS
     ends = range(max(due_end, MIN_DAYS), len(days) + 1)
     # The longest period comes first, so it wins a tie.
-    reached_bps = {
-        end: min(received[end] * BPS // values[end], BPS) for end in reversed(ends) if values[end]
-    }
+    reached_bps: dict[int, int] = {}
+    for end in reversed(ends):
+        if values[end]:
+            reached_bps[end] = min(received[end] * BPS // values[end], BPS)
     best_end = max(reached_bps, key=lambda end: reached_bps[end], default=None)
     if best_end and reached_bps[best_end] >= MIN_BPS:
         return _sums(days[:best_end], age_days, yardstick)

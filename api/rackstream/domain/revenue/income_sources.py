@@ -90,43 +90,29 @@ def income_sources(
     """
     window = range(max(first, now - WINDOW_HOURS), now)
     hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}
-    paid = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
-    unrelated = unrelated_payments(paid, relations, officers)
+    recent = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
     by_source: Counter[Source] = Counter()
-    by_payer: Counter[Address | None] = Counter()
-    for payment in paid:
+    for payment in recent:
         by_source[payment.source] += payment.amount_usd6
-        is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
-        if payment.period is None and not is_passed_on:
-            by_payer[payment.payer] += payment.amount_usd6
+    by_payer = _totals_by_payer(recent, officers)
     unknown = by_payer.pop(None, 0)
 
-    # A payment that states no period counts as the income of the 30 days before it.
-    stated = [(paid.period, paid.amount_usd6) for paid in payments if paid.period is not None]
-    monthly = [paid for paid in unrelated if paid.source is Source.OUTSIDE and paid.period is None]
-    spans = stated + [(range(p.epoch - WINDOW_HOURS, p.epoch), p.amount_usd6) for p in monthly]
-    periods = {period for period, _ in spans}
-    covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
-    rate = sum(paid.amount_usd6 for paid in monthly) * len(window) // WINDOW_HOURS
-    end = min(max((period.stop for period, _ in stated if period.start < now), default=0), now)
-    if end > max(first, now - STATEMENT_LAG_HOURS):
-        latest = range(max(first, end - WINDOW_HOURS), end)
-        rate += _spread(stated, latest) * len(window) // len(latest)
+    unrelated = unrelated_payments(recent, relations, officers)
+    related = by_source.total() - _gross(unrelated)
+    outside = [paid for paid in unrelated if paid.source is Source.OUTSIDE]
 
-    contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
+    # A payment that states no period counts as the income of the 30 days before it.
+    monthly = [paid for paid in outside if paid.period is None]
+    assumed = [(range(paid.epoch - WINDOW_HOURS, paid.epoch), paid.amount_usd6) for paid in monthly]
+    stated = [(paid.period, paid.amount_usd6) for paid in payments if paid.period is not None]
+    outside_rate = _gross(monthly) * len(window) // WINDOW_HOURS
+    outside_rate += _stated_rate(stated, first, window)
+
+    periods = {period for period, _ in stated + assumed}
+    covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
+    measured_epochs = range(window.start, max(hours, default=0) + 1)
     on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
-    # Billed time counts as paid, unless no inference or rent was paid for a whole month.
-    is_paid = on_chain or len(window) < WINDOW_HOURS
-    unpaid = sum(
-        hour.busy_gpu_seconds - (hour.billable_gpu_seconds if is_paid else 0)
-        for epoch, hour in hours.items()
-        if epoch not in covered
-    )
-    billable = sum(hour.billable_gpu_seconds for hour in hours.values())
-    is_known = not unpaid or is_billing_known(contracted, billable, on_chain)
-    covered_usd6 = _spread(spans, range(window.start, max(hours, default=0) + 1))
-    outside = sum(paid.amount_usd6 for paid in unrelated if paid.source is Source.OUTSIDE)
-    related = by_source.total() - sum(paid.amount_usd6 for paid in unrelated)
+    unpaid = _unpaid_gpu_seconds(hours, covered, window=window, on_chain_usd6=on_chain)
     return IncomeSources(
         hours=len(window),
         inference_usd6=by_source[Source.INFERENCE],
@@ -138,15 +124,15 @@ def income_sources(
         unknown_usd6=unknown,
         measured_hours=len(hours),
         energy_wh=sum(hour.energy_wh for hour in hours.values()),
-        contracted_gpu_seconds=contracted,
+        contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours.values()),
         busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
-        unpaid_gpu_seconds=unpaid if is_known else None,
-        covered_usd6=covered_usd6,
+        unpaid_gpu_seconds=unpaid,
+        covered_usd6=_spread(stated + assumed, measured_epochs),
         covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
         customers_usd6=_net([paid for paid in unrelated if paid.source is not Source.OUTSIDE]),
         customers_rate_usd6=_rent_rate(unrelated, window) + _inference_rate(unrelated, window),
-        excluded_usd6=related + max(outside - rate, 0),
-        outside_rate_usd6=rate,
+        excluded_usd6=related + max(_gross(outside) - outside_rate, 0),
+        outside_rate_usd6=outside_rate,
     )
 
 
@@ -163,8 +149,54 @@ def unrelated_payments(
     return [paid for paid in classified if paid.period is not None or not is_related(paid)]
 
 
+def _totals_by_payer(
+    payments: Sequence[Payment], officers: Collection[Address]
+) -> Counter[Address | None]:
+    """Sum each customer's payments. Outside income that is only forwarded is left out."""
+    totals: Counter[Address | None] = Counter()
+    for payment in payments:
+        is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
+        if payment.period is None and not is_passed_on:
+            totals[payment.payer] += payment.amount_usd6
+    return totals
+
+
+def _unpaid_gpu_seconds(
+    hours: Mapping[Epoch, ClusterFigures],
+    covered: Collection[Epoch],
+    *,
+    window: range,
+    on_chain_usd6: int,
+) -> int | None:
+    """Return the busy time that earned nothing, or None if that is unknown. The `covered` epochs
+    earned outside income."""
+    uncovered = [hour for epoch, hour in hours.items() if epoch not in covered]
+    unpaid = sum(hour.busy_gpu_seconds for hour in uncovered)
+    # Billed time counts as paid, unless no inference or rent was paid for a whole month.
+    if on_chain_usd6 or len(window) < WINDOW_HOURS:
+        unpaid -= sum(hour.billable_gpu_seconds for hour in uncovered)
+    contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
+    billable = sum(hour.billable_gpu_seconds for hour in hours.values())
+    if unpaid and not is_billing_known(contracted, billable, on_chain_usd6):
+        return None
+    return unpaid
+
+
+def _stated_rate(stated: Sequence[tuple[range, int]], first: Epoch, window: range) -> int:
+    """Scale the income of the latest 30 stated days to the length of `window`. Returns 0 if no
+    statement is recent."""
+    now = window.stop
+    ends = [min(period.stop, now) for period, _ in stated if period.start < now]
+    end = max(ends, default=0)
+    if end <= max(first, now - STATEMENT_LAG_HOURS):
+        return 0
+    latest = range(max(first, end - WINDOW_HOURS), end)
+    return _spread(stated, latest) * len(window) // len(latest)
+
+
 def _rent_rate(payments: Sequence[Payment], window: range) -> int:
-    """An hour's rent arrives in the next hour. Until it has, that hour is like the others."""
+    """Return the net rent for `window`. An hour's rent arrives in the next hour, so the last
+    hour is estimated from the others until its rent arrives."""
     rents = [paid for paid in payments if paid.source is Source.LEASES]
     is_awaited = max((paid.epoch for paid in rents), default=None) == window.stop - 1
     if is_awaited and len(window) > 1:
@@ -173,9 +205,15 @@ def _rent_rate(payments: Sequence[Payment], window: range) -> int:
 
 
 def _inference_rate(payments: Sequence[Payment], window: range) -> int:
-    """Inference is paid at once, so the current hour's is left out, unless there is no other."""
+    """Return the net inference income for `window`. The current hour's payments count only if
+    there are no earlier ones."""
     collected = [paid for paid in payments if paid.source is Source.INFERENCE]
-    return _net([paid for paid in collected if paid.epoch < window.stop] or collected)
+    earlier = [paid for paid in collected if paid.epoch < window.stop]
+    return _net(earlier or collected)
+
+
+def _gross(payments: Sequence[Payment]) -> int:
+    return sum(paid.amount_usd6 for paid in payments)
 
 
 def _net(payments: Sequence[Payment]) -> int:
@@ -189,12 +227,11 @@ def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
 
 def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
     """Spread each amount evenly over its period, and sum the parts that fall in `epochs`."""
-    return sum(
-        usd6
-        * max(min(period.stop, epochs.stop) - max(period.start, epochs.start), 0)
-        // len(period)
-        for period, usd6 in amounts
-    )
+    total = 0
+    for period, usd6 in amounts:
+        overlap = range(max(period.start, epochs.start), min(period.stop, epochs.stop))
+        total += usd6 * len(overlap) // len(period)
+    return total
 
 
 def _per_hour(usd6: int, gpu_seconds: int) -> int | None:

@@ -94,6 +94,12 @@ class Case:
     @cached_property
     def months(self) -> list[Payday]:
         """The monthly payouts. The last one includes the hardware's resale and the reserve."""
+        model = self._opening_model()
+        *months, last = paydays(model, self._operation())
+        return [*months, self._with_wind_up(last, model)]
+
+    def _opening_model(self) -> LifeModel:
+        """Build the model with the deal's reserve, unpaid running cost and debts."""
         deal = self.deal
         model = LifeModel(deal.terms, deal.now, (deal.shares,), reserve=deal.reserve_usd6)
         model.operator = -deal.shortfall_usd6
@@ -102,25 +108,28 @@ class Case:
             prepaid = service.lent_usd6 - owed
             loan = LoanModel(service, deal.now, grace, prepaid=prepaid, is_swept=is_swept)
             model.loans.append(loan)
-        *months, last = paydays(model, self._operation())
+        return model
+
+    def _with_wind_up(self, last: Payday, model: LifeModel) -> Payday:
+        """Sell the GPUs, release the reserve, and add both to the last month's payouts."""
+        deal = self.deal
         end = deal.now + deal.hours * HOUR
         resale = self.assumed.resale_usd6 * deal.terms.gpu_count
-        operator = model.operator
-        lenders = model.lenders
-        reserve = model.reserve
-        holders = model.holders
+        operator_before = model.operator
+        lenders_before = model.lenders
+        reserve_before = model.reserve
+        holders_before = model.holders
         repaid, _, proceeds = model.wind_up(resale, end)
         # The reserve is released once the hour of the retirement is reported.
-        model.report(1, 0, deal.terms.gpu_count)
+        model.report(hours=1, energy_wh=0, down_gpus=deal.terms.gpu_count)
         model.distribute(end + HOUR)
-        closing = last._replace(
+        return last._replace(
             income_usd6=last.income_usd6 + resale,
-            operator_usd6=last.operator_usd6 + model.operator - operator,
-            lenders_usd6=last.lenders_usd6 + model.lenders - lenders + repaid,
-            reserve_usd6=last.reserve_usd6 - reserve,
-            holders_usd6=last.holders_usd6 + model.holders - holders + proceeds,
+            operator_usd6=last.operator_usd6 + model.operator - operator_before,
+            lenders_usd6=last.lenders_usd6 + model.lenders - lenders_before + repaid,
+            reserve_usd6=last.reserve_usd6 - reserve_before,
+            holders_usd6=last.holders_usd6 + model.holders - holders_before + proceeds,
         )
-        return [*months, closing]
 
     def _operation(self) -> list[Month]:
         deal = self.deal
@@ -132,7 +141,9 @@ class Case:
         for start in range(0, deal.hours, MONTH_HOURS):
             hours = min(MONTH_HOURS, deal.hours - start)
             earned = deal.terms.gpu_count * hours * busy_bps * rent // (BPS * _ONE)
-            months.append(Month(hours, energy_wh, earned, earned))
+            months.append(
+                Month(hours=hours, energy_wh=energy_wh, earned_usd6=earned, paid_usd6=earned)
+            )
             rent = rent * factor // _ONE
         return months
 
@@ -154,13 +165,14 @@ class Case:
     def return_bps(self) -> int:
         """The annual internal rate of return, compounded from a monthly rate of at most 100 %."""
 
-        def is_above(factor: int) -> bool:
+        def is_too_high(factor: int) -> bool:
+            """Whether the payouts fail to repay a stake that grows by `factor` each month."""
             balance = self.stake_usd6 * _ONE
             for month in self.months:
                 balance = balance * factor // _ONE - month.holders_usd6 * _ONE
             return balance > 0
 
-        factor = bisect_left(range(1, 2 * _ONE), True, key=is_above)
+        factor = bisect_left(range(1, 2 * _ONE), True, key=is_too_high)
         return factor**12 * BPS // _ONE**12 - BPS
 
     @cached_property
@@ -186,7 +198,7 @@ class Case:
             case = Case(self.deal, replace(self.assumed, rent_usd6=cents * _CENT))
             return sum(month.holders_usd6 for month in case.months) - self.stake_usd6
 
-        cents = _lowest_root(gain, 256, MAX_RENT_USD6 // _CENT)
+        cents = _lowest_root(gain, first=256, limit=MAX_RENT_USD6 // _CENT)
         return None if cents is None else cents * _CENT
 
 
@@ -199,16 +211,23 @@ def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | 
     low = -1
     high = limit + 1
     guess = first
-    before: tuple[int, int] | None = None
+    previous_x = first
+    previous_y: int | None = None
     while high - low > 1:
         x = guess
         y = rising(guess)
-        low, high = (x, high) if y < 0 else (low, x)
+        if y < 0:
+            low = x
+        else:
+            high = x
+        # The root is usually far below `limit`, so a guess grows at most fourfold.
         guess = min((low + high) // 2, 4 * max(low, first))
-        if before and y != before[1]:
-            root = x - y * (x - before[0]) // (y - before[1])
-            guess = min(max(root, low + 1), high - 1) if low <= root <= high else guess
-        before = x, y
+        if previous_y is not None and y != previous_y:
+            secant_root = x - y * (x - previous_x) // (y - previous_y)
+            if low <= secant_root <= high:
+                guess = min(max(secant_root, low + 1), high - 1)
+        previous_x = x
+        previous_y = y
     return high if high <= limit else None
 
 

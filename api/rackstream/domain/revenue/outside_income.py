@@ -34,4 +34,6 @@ def unpack_line(word: bytes) -> tuple[bytes, range] | None:
     """Decode a payment reference into (line id, days); None if it is not a statement line's."""
     first = int.from_bytes(word[4:6])
     count = int.from_bytes(word[6:8])
-    return (word[8:], range(first, first + count)) if word[:4] == _MARK and count else None
+    if word[:4] != _MARK or not count:
+        return None
+    return word[8:], range(first, first + count)

@@ -50,11 +50,16 @@ class ProvenReceipt:
         receipt = Receipt.from_json(data.get("receipt"))
         collection = data.get("collection")
         if collection is None:
-            return cls(receipt, signature, None, ())
+            return cls(receipt=receipt, signature=signature, root=None, proof=())
         if not isinstance(collection, Mapping) or not isinstance(collection.get("proof"), list):
             raise Malformed("collection", collection, "a root and a proof")
         proof = [parse_digest(node, "proof") for node in collection["proof"]]
-        return cls(receipt, signature, parse_digest(collection.get("root"), "root"), proof)
+        return cls(
+            receipt=receipt,
+            signature=signature,
+            root=parse_digest(collection.get("root"), "root"),
+            proof=proof,
+        )
 
 
 class Place(StrEnum):
@@ -249,10 +254,11 @@ class PaymentTrace:
 
     def to_json(self) -> dict[str, Any]:
         """Encode the trace as JSON. Amounts are fractions of 10⁻⁶ dollars, such as "7/2"."""
+        transfer = None if self.transfer is None else self.transfer.to_json()
         return {
             "receipt": self.receipt.to_json(),
             "paidUsd6": str(self.paid_usd6),
-            "transfer": None if self.transfer is None else self.transfer.to_json(),
+            "transfer": transfer,
             "block": self.block,
             "at": self.at,
             "steps": [step.to_json() for step in self.steps],

@@ -64,7 +64,8 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
                 f" {max_joules // 3_600:,} Wh"
             )
             yield Doubt(Oddity.ENERGY_WITHOUT_WORK, *span, text)
-        if 2 * busy > available and joules < STALLED_POWER * idle_joules:
+        is_mostly_busy = 2 * busy > available
+        if is_mostly_busy and joules < STALLED_POWER * idle_joules:
             text = (
                 f"the GPUs were {100 * busy // available} % busy, but drew {joules // available} W"
                 f" each, and {idle_joules // available} W is idle"
@@ -75,10 +76,12 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
 def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
     """Estimate how many GPU-seconds were reported as idle although the day's energy use shows work.
     The estimate is a lower bound."""
-    excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
-    watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
+    excess_joules = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
+    work_watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
+    if excess_joules <= 0 or work_watts <= 0:
+        return 0
     idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)
-    return min(excess // watts, idle) if excess > 0 and watts > 0 else 0
+    return min(excess_joules // work_watts, idle)
 
 
 def sales_doubts(
@@ -87,10 +90,13 @@ def sales_doubts(
     """Warn if requests were served in an hour whose final figures show no available GPU. An answer
     or a sample can span two hours. So the warning is given only if the previous hour had no
     available GPU either."""
-    for epoch, count in sorted(Counter(map(epoch_at, served_at)).items()):
-        if available_gpu_seconds.get(epoch) == 0 == available_gpu_seconds.get(Epoch(epoch - 1)):
+    requests = Counter(map(epoch_at, served_at))
+    for epoch, count in sorted(requests.items()):
+        is_down = available_gpu_seconds.get(epoch) == 0
+        was_down = available_gpu_seconds.get(Epoch(epoch - 1)) == 0
+        if is_down and was_down:
             text = f"no GPU was available, but receipts show requests: {count:,}"
-            yield Doubt(Oddity.TOKENS_WITHOUT_GPUS, epoch, epoch, text)
+            yield Doubt(oddity=Oddity.TOKENS_WITHOUT_GPUS, first=epoch, last=epoch, text=text)
 
 
 def _max_joules(hour: MeteredHour) -> int:

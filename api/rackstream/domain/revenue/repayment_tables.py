@@ -32,7 +32,7 @@ def equal_parts(_rate_bps: int, periods: int) -> tuple[int, ...]:
 
 def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
     """Build the table of a bullet loan, which repays all of its principal in the last period."""
-    return (*(BPS for _ in range(periods - 1)), 0)
+    return (BPS,) * (periods - 1) + (0,)
 
 
 def max_payment_bps(rate_bps: int, table: tuple[int, ...]) -> int:

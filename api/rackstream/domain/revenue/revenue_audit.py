@@ -99,7 +99,8 @@ def is_billing_known(gpu_seconds: int, billable_gpu_seconds: int, paid_usd6: int
     An agent that does not know which GPU time is paid for reports none as billable. So the result
     is False if the period has busy time and payments, but no billable time.
     """
-    return bool(billable_gpu_seconds or not gpu_seconds or not paid_usd6)
+    has_paid_work = gpu_seconds != 0 and paid_usd6 != 0
+    return billable_gpu_seconds != 0 or not has_paid_work
 
 
 def hours_of(
@@ -113,7 +114,7 @@ def hours_of(
     unless they have payments.
 
     Args:
-        measured: The Final figures, by epoch.
+        measured: The final figures, by epoch.
         relations: All relations ever declared; those of one account do not overlap.
     """
     paid: defaultdict[Epoch, list[Payment]] = defaultdict(list)
@@ -123,7 +124,10 @@ def hours_of(
     related: defaultdict[Address | None, list[Relation]] = defaultdict(list)
     for relation in relations:
         related[relation.account].append(relation)
-    hours = (_hour(epoch, measured.get(epoch), paid[epoch], related) for epoch in epochs)
+    hours = (
+        _hour(epoch, figures=measured.get(epoch), payments=paid[epoch], related=related)
+        for epoch in epochs
+    )
     return [hour for hour in hours if hour.epoch >= first_epoch or hour.paid_usd6]
 
 
@@ -135,16 +139,18 @@ def _hour(
 ) -> AuditedHour:
     """Audit one hour. `related` maps accounts to the periods in which they are related parties."""
 
-    def total(of: Iterable[Payment]) -> int:
-        return sum(payment.amount_usd6 for payment in of)
+    def total(selected: Iterable[Payment]) -> int:
+        return sum(payment.amount_usd6 for payment in selected)
 
     def is_related(payment: Payment) -> bool:
         return any(relation.covers(payment) for relation in related.get(payment.payer, ()))
 
+    busy = None if figures is None else figures.busy_gpu_seconds
+    billable = None if figures is None else figures.billable_gpu_seconds
     return AuditedHour(
         epoch=epoch,
-        busy_gpu_seconds=None if figures is None else figures.busy_gpu_seconds,
-        billable_gpu_seconds=None if figures is None else figures.billable_gpu_seconds,
+        busy_gpu_seconds=busy,
+        billable_gpu_seconds=billable,
         paid_usd6=total(payments),
         related_usd6=total(payment for payment in payments if is_related(payment)),
         unknown_usd6=total(payment for payment in payments if payment.payer is None),

@@ -87,9 +87,17 @@ class ShareReplay:
             self.stream.fund(now, fields["amountUsd6"])
             self._is_stream_changed = True
         elif name == "Transfer":
-            self._transfer(fields["from"], fields["to"], fields["value"], now)
+            self._transfer(
+                sender=fields["from"], receiver=fields["to"], units=fields["value"], now=now
+            )
         elif name == "IncomeAssigned":
-            self._assign(fields["owner"], fields["taker"], fields["payee"], fields["assigned"], now)
+            self._assign(
+                owner=fields["owner"],
+                taker=fields["taker"],
+                payee=fields["payee"],
+                assigned=fields["assigned"],
+                now=now,
+            )
         elif name == "HolderRecovered":
             self._recover(fields["lost"], fields["replacement"], now)
         elif name == "IncomeClaimed":
@@ -106,6 +114,7 @@ class ShareReplay:
         return changes
 
     def _changing(self, owner: Address, payee: Address | None = None) -> IncomeAccount:
+        """Return an account, creating it if necessary, and mark it as changed."""
         key = Earner(owner, payee)
         self._changed.add(key)
         return self.accounts.setdefault(key, IncomeAccount())
@@ -114,8 +123,11 @@ class ShareReplay:
         # Read the index before the supply changes. That change adds a rounding remainder to the
         # index, and the remainder belongs to the holders after the change.
         index = self.stream.at(now)
-        if NOBODY in (sender, receiver) and sender != receiver:
-            self.stream.change_supply(now, units if sender == NOBODY else -units)
+        is_mint = sender == NOBODY and receiver != NOBODY
+        is_burn = receiver == NOBODY and sender != NOBODY
+        if is_mint or is_burn:
+            supply_change = units if is_mint else -units
+            self.stream.change_supply(now, supply_change)
             self._is_stream_changed = True
         for owner, change in ((sender, -units), (receiver, units)):
             if owner != NOBODY:
@@ -128,27 +140,28 @@ class ShareReplay:
     ) -> None:
         """Assign to `payee` the income of `assigned` shares that `owner` pledged to `taker`."""
         index = self.stream.at(now)
-        interest = self._changing(owner, payee)
-        change = assigned - interest.pledged.pop(taker, 0)
+        assignment = self._changing(owner, payee)
+        change = assigned - assignment.pledged.pop(taker, 0)
         if assigned:
-            interest.pledged[taker] = assigned
-        interest.income.change(index, change)
+            assignment.pledged[taker] = assigned
+        assignment.income.change(index, change)
         self._changing(owner).income.change(index, -change)
 
     def _recover(self, lost: Address, replacement: Address, now: int) -> None:
         """Move a lost wallet's income. Separate events move its shares and assignments."""
         index = self.stream.at(now)
         own = self._changing(lost)
-        for key in [key for key in self.accounts if key.owner == lost and key.payee]:
-            interest = self.accounts[key]
-            if not interest.pledged:
+        with_payee = [key for key in self.accounts if key.owner == lost and key.payee]
+        for key in with_payee:
+            assignment = self.accounts[key]
+            if not assignment.pledged:
                 # Income of assignments that have ended stays where it is.
                 continue
-            units = interest.income.units
+            units = assignment.income.units
             self._changing(lost, key.payee).pledged.clear()
-            interest.income.change(index, -units)
+            assignment.income.change(index, -units)
             own.income.change(index, units)
-            _move(interest, self._changing(replacement, key.payee), index)
+            _move(assignment, self._changing(replacement, key.payee), index)
         _move(own, self._changing(replacement), index)
         own.successor = replacement
 

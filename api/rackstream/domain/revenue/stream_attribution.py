@@ -78,6 +78,7 @@ class StreamAttribution:
         return bool(self._fundings)
 
     def advance(self, to: int) -> None:
+        """Stream income up to the Unix time `to`. While no shares exist, pause the stream."""
         start = self.clock
         if self.supply == 0:
             if start < self._newest_end:
@@ -120,17 +121,18 @@ class StreamAttribution:
         it assigned to payees. Earlier events have already moved its shares and assignments."""
         for (owner, taker), (payee, _) in list(self._assigned.items()):
             if owner == lost:
-                self._hand_on(Earner(lost, payee), Earner(replacement, payee))
-                self.assign(lost, taker, payee, 0)
-        self._hand_on(Earner(lost), Earner(replacement))
+                self._move_income(Earner(lost, payee), Earner(replacement, payee))
+                self.assign(lost, taker, payee, units=0)
+        self._move_income(Earner(lost), Earner(replacement))
 
-    def _hand_on(self, before: Earner, after: Earner) -> None:
+    def _move_income(self, before: Earner, after: Earner) -> None:
         lost = self._settled(before)
         replacement = self._settled(after)
         replacement.income += lost.income
         lost.income = NOTHING
 
     def _settled(self, earner: Earner) -> _Account:
+        """Return an account, after adding the income that it has earned since its last use."""
         account = self._accounts.setdefault(earner, _Account(settled_at=self._per_unit))
         if account.settled_at != self._per_unit:
             account.income += account.units * (self._per_unit - account.settled_at)

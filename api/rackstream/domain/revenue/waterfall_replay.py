@@ -37,9 +37,8 @@ class CostTerms:
 
     def max_cost(self, seconds: int) -> Fraction:
         """Return the cost of running all GPUs at their maximum power for `seconds`."""
-        return self._energy_cost(self._max_energy_wh(seconds)) + self._contracted_cost(
-            self.gpu_count * seconds
-        )
+        energy_cost = self._energy_cost(self._max_energy_wh(seconds))
+        return energy_cost + self._contracted_cost(self.gpu_count * seconds)
 
     def cost(self, epochs: int, energy_wh: int, gpu_seconds: int | None = None) -> Fraction:
         """Compute the cost of `epochs` whole epochs. `gpu_seconds` is the GPU time to pay for; the
@@ -157,7 +156,10 @@ class WaterfallReplay:
             if part:
                 tranches[tranche] = part
                 left -= part
-        reserve = -released if has_ended else self._reserve_share(left)[0]
+        if has_ended:
+            reserve = -released
+        else:
+            reserve, _ = self._reserve_share(left)
         return Distribution(
             operator_usd6=operator - self.operator_usd6,
             tranches_usd6=tranches,
@@ -223,7 +225,9 @@ class WaterfallReplay:
         resolved = max(self._lapsed(at), self._last_final, self.first_epoch - 1)
         if self._waiting:
             resolved = min(resolved, self._waiting[0] - 1)
-        return Epoch(resolved if self.last_epoch is None else min(resolved, self.last_epoch))
+        if self.last_epoch is not None:
+            resolved = min(resolved, self.last_epoch)
+        return Epoch(resolved)
 
     def _has_ended(self, at: int) -> bool:
         """Whether the cluster can incur no further operating cost."""
