@@ -51,12 +51,14 @@ def ape_connection(deployments: Path | str | None, account: str | AccountAPI | N
     """Build a connection from ape's current network and accounts. Profiles are ignored."""
     url = node_url()
     records = records_of(deployments)
+    signer = signer_of(account) if isinstance(account, AccountAPI) else account
+    custom_records = None if records == str(DIRECTORY) else records
     return Connection(
         urls=[url],
         chain_id=connected_chain_id(),
         deployments=records,
-        account=signer_of(account) if isinstance(account, AccountAPI) else account,
-        options=Connection.options_for(url, None if records == str(DIRECTORY) else records),
+        account=signer,
+        options=Connection.options_for(url, custom_records),
         find_signer=find_signer,
         current=current,
         read_notices=read_terms,

@@ -134,7 +134,7 @@ class Call:
         mode = Mode(yes=True, output=output or Console(quiet=True))
         warn = partial(output.print, markup=False, soft_wrap=True) if output else log.warning
         with loop.turn(), spelled_as("keywords"):
-            work = perform(connection, mode, needs, action, warn, self._new_run)
+            work = perform(connection, mode, needs, action=action, warn=warn, new_run=self._new_run)
             self._task = loop.events.create_task(work)
             self.resume()
         if output is None and needs.signer is None:
@@ -142,7 +142,9 @@ class Call:
                 log.warning(warning)
 
     def _new_run(self, platform: Platform, connection: Connection, mode: Mode) -> Run:
-        self.run = PausingRun(self._pause, platform, connection, mode)
+        self.run = PausingRun(
+            pause=self._pause, platform=platform, connection=connection, mode=mode
+        )
         return self.run
 
     async def _pause(self, plan: Plan) -> None:

@@ -57,11 +57,13 @@ async def _create(
     reporter: str | None,
 ) -> None:
     platform = run.platform
-    cluster = draft.cluster(hours.AGENT if has_shortcuts(platform) else None)
+    default_agent = hours.AGENT if has_shortcuts(platform) else None
+    cluster = draft.cluster(default_agent)
     issuer = issuer or cluster.issuer or run.address
     cluster_id = await _cluster_id(platform, cluster, issuer)
     if cluster.gpus is not None:
         cluster = replace(cluster, gpus=GpuSet(cluster_id, cluster.gpus))
+    reporters = [reporter] if reporter else hours.local_reporters(platform)
     creation = _Creation(
         run=run,
         cluster=cluster,
@@ -69,7 +71,7 @@ async def _create(
         issuer=issuer,
         operator=operator or issuer,
         holders=draft.holders or {issuer: cluster.authorised_shares},
-        reporters=[reporter] if reporter else hours.local_reporters(platform),
+        reporters=reporters,
         cautions=[*draft.cautions(), *(f"Caution: {text}" for text in cluster.warnings())],
     )
     await creation.carry_out()
@@ -88,9 +90,11 @@ async def _cluster_id(platform: Platform, cluster: ClusterFile, issuer: Address)
             " choose another symbol",
             value=cluster.symbol,
         )
-    if known and not namesakes and (await platform.cluster(known)).share is not None:
+    if not known:
+        return ClusterId(await platform.registry.cluster_count() + 1)
+    if not namesakes and (await platform.cluster(known)).share is not None:
         raise Conflict(f"these GPUs are already cluster {known}, under another symbol", value=known)
-    return ClusterId(known or await platform.registry.cluster_count() + 1)
+    return ClusterId(known)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -123,7 +127,9 @@ class _Creation:
 
     async def _registration(self) -> Plan:
         run = self.run
-        plan = await clusters.register(run.platform, run.address, self.cluster, self.issuer)
+        plan = await clusters.register(
+            run.platform, sender=run.address, cluster=self.cluster, issuer=self.issuer
+        )
         return replace(self._with_all_terms(plan), recheck=self._require_unchanged(plan))
 
     def _require_unchanged(self, plan: Plan) -> Recheck:
@@ -144,15 +150,21 @@ class _Creation:
                 raise Conflict(message, value=self.cluster_id)
             return
         await self._send(await clusters.appoint(*as_issuer, roles.OPERATOR, self.operator))
-        if provider := await accounts.find_kyc_provider(platform):
-            await give_gas(platform.client, provider.address)
-            for holder in self.holders:
-                await self._send(
-                    await accounts.plan_admission(platform, provider, holder), provider
-                )
-                await give_gas(platform.client, holder)
+        await self._admit_holders_locally()
         await self._send(await share_plans.issue(*as_issuer, self.holders))
         await self._send(await clusters.go_live(*as_issuer))
+
+    async def _admit_holders_locally(self) -> None:
+        """On a local chain, admit the holders with the test KYC provider, and give them gas."""
+        platform = self.run.platform
+        provider = await accounts.find_kyc_provider(platform)
+        if provider is None:
+            return
+        await give_gas(platform.client, provider.address)
+        for holder in self.holders:
+            admission = await accounts.plan_admission(platform, provider, holder)
+            await self._send(admission, provider)
+            await give_gas(platform.client, holder)
 
     async def _send(self, plan: Plan, signer: Signer | None = None) -> None:
         if plan.steps:
@@ -188,7 +200,9 @@ class _Creation:
 
     async def _require_admissions(self) -> None:
         platform = self.run.platform
-        missing = [who for who in self.holders if not await platform.identity.can_receive(who)]
+        missing = [
+            holder for holder in self.holders if not await platform.identity.can_receive(holder)
+        ]
         if missing and await accounts.find_kyc_provider(platform) is None:
             raise OtherPartyNeeded(
                 f"a KYC provider ({await self._officers(roles.KYC_PROVIDER_ROLE)}) must first admit"

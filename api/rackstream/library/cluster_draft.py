@@ -47,7 +47,8 @@ class ClusterDraft:
             raise InvalidInput(
                 "the file's shares are to be offered ([offering]): use `rackstream offering create`"
             )
-        if (issued := sum(self.holders.values())) > cluster.authorised_shares:
+        issued = sum(self.holders.values())
+        if issued > cluster.authorised_shares:
             raise InvalidInput(
                 f"the holders get {shares(issued)} shares, but authorisedShares is"
                 f" {shares(cluster.authorised_shares)}",
@@ -63,6 +64,10 @@ class ClusterDraft:
                 "name the account that signs the GPUs' samples as agent, or give a file with a"
                 " gpuManifest"
             )
+        return self._with_gpus(cluster, agent)
+
+    def _with_gpus(self, cluster: ClusterFile, agent: Address) -> ClusterFile:
+        """Give the cluster a list of GPUs whose samples `agent` signs."""
         records = [
             GpuRecord(
                 name,
@@ -98,12 +103,13 @@ class ClusterDraft:
         return tomllib.loads("\n".join(lines))
 
     def _changes(self) -> list[str]:
-        own = {"name": self.name, "symbol": self.symbol}
+        """Return the overrides of the cluster's file, each as `key=value`."""
+        arguments = {"name": self.name, "symbol": self.symbol}
         if self.file is not None:
-            own["gpuModel"] = self.model
+            arguments["gpuModel"] = self.model
         elif self.holders:
-            own["authorisedShares"] = f"{sum(self.holders.values())}e-6"
-        given = {**own, **self.spec}
+            arguments["authorisedShares"] = f"{sum(self.holders.values())}e-6"
+        given = {**arguments, **self.spec}
         return [f"{key}={value}" for key, value in given.items() if value is not None]
 
     def _gpu_names(self, cluster: ClusterFile) -> Sequence[str]:
@@ -113,5 +119,5 @@ class ClusterDraft:
             return [gpu.uuid for gpu in cluster.gpus if gpu.until_ms == STILL_IN_SERVICE_MS]
         count = self.gpus or int(cluster.spec["gpuCount"])
         if count > MAX_NUMBERED_GPUS:
-            raise OutOfRange("gpus", count, 1, MAX_NUMBERED_GPUS)
+            raise OutOfRange("gpus", count, minimum=1, maximum=MAX_NUMBERED_GPUS)
         return [f"{cluster.symbol}-{number}" for number in range(count)]

@@ -44,9 +44,7 @@ def connect(
     """
     connection = _connection(node, account, deployments)
     if connection.deployments == str(DIRECTORY) and not DIRECTORY.is_dir():
-        stored = profiles.load().by_name.values()
-        known = [profile for profile in stored if profile.rpc_url == ",".join(connection.urls)]
-        connection = replace(connection, deployments=known[0].deployments) if known else connection
+        connection = _with_record_of_profile(connection)
     runner = Runner(connection)
     try:
         runner.fetch(_check_account)
@@ -83,7 +81,8 @@ def deploy(
     other keywords are the flags of `rackstream platform deploy`.
     """
     connection = _connection(node, account, deployments)
-    with closing(Runner(connection, standard_output() if verbose else None)) as runner:
+    output = standard_output() if verbose else None
+    with closing(Runner(connection, output)) as runner:
         order = runner.order(
             deploy_command.deploy,
             stablecoin=optional(values.address, "stablecoin", stablecoin),
@@ -101,11 +100,20 @@ def deploy(
             oracle_admin=optional(values.address, "oracle_admin", oracle_admin),
             arbiter=optional(values.address, "arbiter", arbiter),
         )
+        # An order pauses whenever its next steps have new terms. Accept them all.
         while True:
             with suppress(NewTerms):
                 order.send()
                 break
     return PlatformClient(Runner(connection), _as_web3(node))
+
+
+def _with_record_of_profile(connection: Connection) -> Connection:
+    """Use the deployment record of the first profile for the same node, if there is one."""
+    for profile in profiles.load().by_name.values():
+        if profile.rpc_url == ",".join(connection.urls):
+            return replace(connection, deployments=profile.deployments)
+    return connection
 
 
 async def _check_account(run: Run) -> Address | None:
@@ -115,7 +123,8 @@ async def _check_account(run: Run) -> Address | None:
 
 def _connection(node: Any, account: object, deployments: str | Path | None) -> Connection:
     folder = None if deployments is None else str(deployments)
-    if hasattr(node, "network_choice"):
+    is_ape_provider = hasattr(node, "network_choice")
+    if is_ape_provider:
         from rackstream.library.ape_bridge import ape_connection
 
         if node is not node.network_manager.active_provider:
@@ -127,9 +136,11 @@ def _connection(node: Any, account: object, deployments: str | Path | None) -> C
     if not isinstance(node, str | None):
         raise Malformed("node", node, "a URL, a profile’s name, a Web3 or ape’s provider")
     is_url = node is not None and "://" in node
+    profile = None if is_url else node
+    rpc_url = node if is_url else None
     chosen = choose_connection(
-        profile=None if is_url else node,
-        rpc_url=node if is_url else None,
+        profile=profile,
+        rpc_url=rpc_url,
         network=None,
         deployments=folder,
         account=None,

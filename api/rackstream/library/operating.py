@@ -69,7 +69,8 @@ class OperatingVerbs:
             agent: It signs the GPUs' samples. Default on a local chain: that of `report_hour`.
             reporter: The URL of a reporter, which gets the list of GPUs. Default: the local one.
         """
-        if symbol is None and file is None and str(name).endswith((".toml", ".json")):
+        looks_like_file = str(name).endswith((".toml", ".json"))
+        if looks_like_file and symbol is None and file is None:
             file = name
             name = None
         draft = ClusterDraft(
@@ -125,11 +126,19 @@ async def _mint_and_pay(run: Run, cluster_id: int, usd6: int, kind: str, referen
     if minter := await find_minter(platform):
         income_kind = IncomeKind[kind.upper()]
         try:
-            await plan_payment(platform, run.address, cluster_id, usd6, income_kind, reference)
+            # Plan the payment only to learn whether the payer lacks dollars.
+            await plan_payment(
+                platform,
+                sender=run.address,
+                cluster_id=cluster_id,
+                usd6=usd6,
+                kind=income_kind,
+                reference=reference,
+            )
         except InsufficientFunds:
             missing = usd6 - await platform.stablecoin.balance_of(run.address)
             plan = replace(
-                await mint(platform, minter.address, run.address, missing),
+                await mint(platform, minter=minter.address, wallet=run.address, usd6=missing),
                 terms=await payment_terms(platform, cluster_id, income_kind),
                 later=[f"Pay {price(usd6)} to cluster {cluster_id}."],
             )

@@ -104,6 +104,6 @@ class Order:
             message = f"this order is more than {VALID_SECONDS // 60} minutes old: plan it again"
             self._refusal = Conflict(message, limit=VALID_SECONDS)
             raise self._refusal
-        # This stays if `resume` raises.
+        # If `resume` raises, later calls of `send` get this error.
         self._refusal = Conflict("sending this order has failed: `sent` lists what was mined")
         self._call.resume()

@@ -68,6 +68,6 @@ class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, ShortcutVerbs
         """
         cluster_id = None if cluster is None else self._runner.cluster_id(cluster)
         found, abi = self._runner.fetch(
-            lambda run: find_contract(run.platform, name, cluster_id, address)
+            lambda run: find_contract(run.platform, name, cluster=cluster_id, address=address)
         )
         return self.web3.eth.contract(self.web3.to_checksum_address(found), abi=abi)

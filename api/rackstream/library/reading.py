@@ -185,10 +185,13 @@ class ReadingVerbs:
         Pass `file` (.xlsx, .csv or .json) to also save the daily figures, and `zone` for the time
         zone of the days. `currency` and `rates` are as in `portfolio`.
         """
+        holder = optional(values.address, "owner", owner)
+        if year is None:
+            year = datetime.now(UTC).year
         found = self._runner.read(
             statements.show,
-            owner=optional(values.address, "owner", owner),
-            year=datetime.now(UTC).year if year is None else values.count("year", year),
+            owner=holder,
+            year=values.count("year", year),
             zone=values.text("zone", zone),
             path=optional(values.file, "file", file),
             currency=optional(values.text, "currency", currency),

@@ -51,7 +51,10 @@ class Printout:
         console = standard_output(colour=False)
         with console.capture() as text:
             for part in self.parts:
-                console.print(Text(printable(part)) if isinstance(part, str) else part)
+                if isinstance(part, str):
+                    console.print(Text(printable(part)))
+                else:
+                    console.print(part)
         return text.get().rstrip("\n")
 
     def rows(self, key: str) -> Printout:
@@ -96,6 +99,7 @@ class Rows(list[_Row], Generic[_Row]):
 
     def __repr__(self) -> str:
         if self != self._tabulated:
+            # The caller has changed the list, so the table is out of date.
             return "\n".join(map(str, self)) or "[]"
         return str(self.printout)
 

@@ -77,8 +77,15 @@ class Runner:
 
     def _call(self, needs: Needs, action: Action) -> Call:
         checked = replace(needs, check="presence") if self._is_verified else needs
-        call = Call(self._loop, self.connection, self.output, checked, action)
-        self._is_verified |= needs.check != "none"
+        call = Call(
+            loop=self._loop,
+            connection=self.connection,
+            output=self.output,
+            needs=checked,
+            action=action,
+        )
+        if needs.check != "none":
+            self._is_verified = True
         self.connection = replace(self.connection, chain_id=call.run.platform.chain_id)
         return call
 

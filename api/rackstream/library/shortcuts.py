@@ -96,7 +96,7 @@ class ShortcutVerbs:
 def _number(name: str, value: object, maximum: int = 10**9) -> Fraction:
     expected = f"a number from 0 to {maximum:,}"
     try:
-        # By way of the text, so that 0.1 is a tenth.
+        # Parse the float's text, so that 0.1 becomes exactly one tenth.
         number = Fraction(str(float(str(value))))
     except ValueError:
         raise Malformed(name, value, expected) from None

@@ -36,11 +36,13 @@ async def _show(
 ) -> None:
     kind = None if path is None else kind_of(path)
     daily_rates = find_rates(currency, rates)
-    found = await read(run.platform, owner or run.address, year, zone)
+    found = await read(run.platform, owner=owner or run.address, year=year, zone=zone)
     statement = replace(found, rates=daily_rates)
-    run.show(to_json(statement), table(statement), *filter(None, [statement.rate_note]))
+    notes = [statement.rate_note] if statement.rate_note else []
+    run.show(to_json(statement), table(statement), *notes)
     if path is not None and kind is not None:
-        run.say(f"Written to {' and '.join(map(str, write(statement, kind, path)))}")
+        files = write(statement, kind, path)
+        run.say(f"Written to {' and '.join(map(str, files))}")
 
 
 show = Verb("statement", _show, Needs())
@@ -55,14 +57,18 @@ def table(statement: IncomeStatement) -> Table:
             del columns[title]
 
     def cells(month: int | None) -> Iterator[str]:
+        """Yield each column's total for a month, or for the year if `month` is None."""
         for rows in columns.values():
-            amounts = [(day, usd6) for day, usd6 in rows if month in (None, day.month)]
-            converted = f"\n{rates.format(rates.total_down(amounts))}" if rates else ""
-            yield money(sum(usd6 for _, usd6 in amounts)) + converted
+            amounts = [(day, usd6) for day, usd6 in rows if month is None or day.month == month]
+            cell = money(sum(usd6 for _, usd6 in amounts))
+            if rates:
+                cell += f"\n{rates.format(rates.total_down(amounts))}"
+            yield cell
 
     shown = table_of(f"Income of {statement.holder}", f"month ({statement.zone})")
     numbers(shown, *columns)
-    for month in sorted({day.month for rows in columns.values() for day, _ in rows}):
+    months = {day.month for rows in columns.values() for day, _ in rows}
+    for month in sorted(months):
         shown.add_row(f"{statement.year}-{month:02}", *cells(month))
     shown.add_section()
     shown.add_row(str(statement.year), *cells(None))

@@ -74,8 +74,8 @@ def keywords(
             for spelling, value in given.items():
                 name = aliases.get(spelling, spelling.replace("-", "_"))
                 is_required = name in known and known[name].default is inspect.Parameter.empty
-                is_switch = name in known and known[name].default is True
-                if _is_absent(value) and not (is_required or is_switch):
+                is_on_by_default = name in known and known[name].default is True
+                if _is_absent(value) and not (is_required or is_on_by_default):
                     continue
                 if name not in known:
                     raise _unknown_keyword(verb.__name__, name, list(known))
@@ -101,8 +101,8 @@ def each(convert: Callable[[str, object], _Value], name: str, given: object) -> 
 
 
 def text(name: str, value: object) -> str:
-    """Write a value as a person would type it. Of a list, the last entry counts, as with a repeated
-    flag. Raises Malformed for a float that is not exact."""
+    """Write a value as a person would type it. A list yields its last entry, as a repeated flag
+    does. Raises Malformed for a float that is not exact."""
     if _is_absent(value) or value is True:
         raise InvalidInput(f"{name} needs a value", value=value)
     if isinstance(value, list | tuple):
@@ -127,8 +127,10 @@ def shares(name: str, value: object) -> int:
 def count(name: str, value: object, limits: tuple[int, int] | None = None) -> int:
     with _reading(name, value, "a whole number") as typed:
         number = int(typed)
-        if limits and not limits[0] <= number <= limits[1]:
-            raise OutOfRange(name, number, *limits)
+        if limits:
+            minimum, maximum = limits
+            if not minimum <= number <= maximum:
+                raise OutOfRange(name, number, minimum=minimum, maximum=maximum)
         return number
 
 
