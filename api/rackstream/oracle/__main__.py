@@ -20,6 +20,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
+from argparse import ArgumentParser
 
 from rackstream.chain import deployments
 from rackstream.domain.signing.codec import parse_address, to_hex
@@ -42,6 +43,28 @@ def main() -> int:
     # Batches trigger full garbage collections, which would otherwise scan every imported module.
     gc.freeze()
     gc.set_threshold(20_000)
+    parser = _parser()
+    arguments = parser.parse_args()
+    for command, option in (("relay", "to"), ("possession", "operator")):
+        is_needed = arguments.command == command
+        is_given = getattr(arguments, option) is not None
+        if is_given != is_needed:
+            parser.error(f"{command} needs --{option}, and no other command takes it")
+    if arguments.command == "check":
+        return _check()
+    if arguments.command == "relay":
+        request_log.configure("info")
+        return exit_status(lambda: _relay(arguments.to, arguments.listen))
+    settings = load_settings(parser, OracleSettings)
+    request_log.configure("info")
+    if arguments.command == "worker":
+        return exit_status(lambda: _work(settings))
+    if arguments.command == "possession":
+        return exit_status(lambda: _prove_possession(settings, arguments.operator))
+    return exit_status(lambda: _serve(settings))
+
+
+def _parser() -> ArgumentParser:
     parser = service_parser("oracle", OracleSettings)
     parser.add_argument(
         "command",
@@ -60,22 +83,7 @@ def main() -> int:
         default="127.0.0.1:8090",
         help="with relay: the address for agents (default: %(default)s)",
     )
-    arguments = parser.parse_args()
-    if (arguments.to is None) == (arguments.command == "relay"):
-        parser.error("relay needs --to, and no other command takes it")
-    if (arguments.operator is None) == (arguments.command == "possession"):
-        parser.error("possession needs --operator, and no other command takes it")
-    if arguments.command == "check":
-        return _check()
-    settings = None if arguments.command == "relay" else load_settings(parser, OracleSettings)
-    request_log.configure("info")
-    if settings is None:
-        return exit_status(lambda: _relay(arguments.to, arguments.listen))
-    if arguments.command == "worker":
-        return exit_status(lambda: _work(settings))
-    if arguments.command == "possession":
-        return exit_status(lambda: _prove_possession(settings, arguments.operator))
-    return exit_status(lambda: _serve(settings))
+    return parser
 
 
 def _check() -> int:
@@ -88,7 +96,13 @@ def _check() -> int:
         schedule = settings.rule_schedule(deployment.switch_overs)
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
-    setup = preflight.Setup(settings, signer, transmitter, deployment, schedule)
+    setup = preflight.Setup(
+        settings=settings,
+        signer=signer,
+        transmitter=transmitter,
+        deployment=deployment,
+        schedule=schedule,
+    )
     return asyncio.run(findings.report(preflight.examine(setup)))
 
 
@@ -97,7 +111,9 @@ def _prove_possession(settings: OracleSettings, operator: str) -> int:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     domain = reporter_registry_domain(settings.chain_id, deployment.address_of("ReporterRegistry"))
     owner = parse_address(operator, "operator")
-    print(to_hex(asyncio.run(signer.sign(possession_message(domain, owner, signer.address)))))
+    message = possession_message(domain, owner, signer.address)
+    signature = asyncio.run(signer.sign(message))
+    print(to_hex(signature))
     return 0
 
 

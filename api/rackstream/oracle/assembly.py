@@ -67,7 +67,9 @@ def load_accounts(settings: OracleSettings) -> tuple[SigningAccount, SigningAcco
     """Load the accounts that sign reports and send transactions. Raises KeyRefused."""
     signer = _account(settings.signing_key(), settings)
     key = settings.transmitting_key()
-    return signer, signer if key is None else _account(key, settings)
+    if key is None:
+        return signer, signer
+    return signer, _account(key, settings)
 
 
 def _account(key: Signer | RemoteKey, settings: OracleSettings) -> SigningAccount:

@@ -90,48 +90,62 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
     client = chain.connect(setup.settings, setup.deployment)
     async with httpx.AsyncClient(timeout=setup.settings.peer_timeout_s) as http:
         try:
-            is_chain_there = False
+            usable_client = None
             async for finding in chain.nodes(client, _PREFIX):
-                is_chain_there = is_chain_there or finding.verdict is Verdict.GOOD
+                if finding.verdict is Verdict.GOOD:
+                    usable_client = client
                 yield finding
-            if is_chain_there:
+            reporters: Sequence[Address] = ()
+            if usable_client is not None:
                 async for finding in _on_chain(setup, client):
                     yield finding
-            reporters = await _reporters(setup, client) if is_chain_there else ()
+                reporters = await _reporters(setup, client)
             if reporters and setup.settings.platform_url:
                 setup, finding = await _with_published_peers(setup, client)
                 yield finding
-            async for finding in _keys(setup, reporters):
-                yield finding
-            is_running, finding = await host_checks.port(
-                http, setup.settings, setup.account, _SERVICE
-            )
-            yield finding
-            if url := setup.settings.public_url:
-                yield await _public_url(http, url, setup.account, is_running=is_running)
-            async for finding in host_checks.database(
-                setup.settings,
-                client if is_chain_there else None,
-                setup.account,
-                setup.deployment.contracts["MetricsOracle"],
-                _SERVICE,
-                is_running=is_running,
-                content=partial(_agents, setup),
-            ):
-                yield finding
-            async for finding in _peers(setup, http, reporters):
-                yield finding
-            if is_chain_there:
-                steps = {"gpus": lambda: _manifests(setup, client, http, is_running=is_running)}
-                async for finding in run_steps(steps):
-                    yield finding
-            now = await chain.now(setup.settings, client if is_chain_there else None)
-            async for finding in _rules(setup, http, epoch_at(now)):
+            async for finding in _off_chain(setup, usable_client, http=http, reporters=reporters):
                 yield finding
         finally:
             await client.close()
             await setup.signer.close()
             await setup.transmitter.close()
+
+
+async def _off_chain(
+    setup: Setup,
+    client: ChainClient | None,
+    *,
+    http: httpx.AsyncClient,
+    reporters: Sequence[Address],
+) -> AsyncIterator[Finding]:
+    """Check the keys, this host and the peers. `client` is None if no node answers."""
+    async for finding in _keys(setup, reporters):
+        yield finding
+    is_running, finding = await host_checks.port(
+        http, setup.settings, setup.account, service=_SERVICE
+    )
+    yield finding
+    if url := setup.settings.public_url:
+        yield await _public_url(http, url, setup.account, is_running=is_running)
+    async for finding in host_checks.database(
+        setup.settings,
+        client,
+        setup.account,
+        contract=setup.deployment.contracts["MetricsOracle"],
+        service=_SERVICE,
+        is_running=is_running,
+        content=partial(_agents, setup),
+    ):
+        yield finding
+    async for finding in _peers(setup, http, reporters):
+        yield finding
+    if client is not None:
+        steps = {"gpus": lambda: _manifests(setup, client, http, is_running=is_running)}
+        async for finding in run_steps(steps):
+            yield finding
+    now = await chain.now(setup.settings, client)
+    async for finding in _rules(setup, http, epoch_at(now)):
+        yield finding
 
 
 async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
@@ -150,8 +164,8 @@ async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]
         "balance": lambda: host_checks.balance(
             setup.settings,
             client,
-            setup.transmitter.address,
-            partial(planned_day, oracle, registry),
+            account=setup.transmitter.address,
+            plan=partial(planned_day, oracle, registry),
         ),
         "clock": lambda: chain.clock(client, setup.settings, MAX_CLOCK_LAG_SECONDS),
     }
@@ -212,7 +226,8 @@ async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Fin
                 f"the transmitter {transmitter.address} is another reporter's account, which only"
                 " that reporter may use: set RACKSTREAM_ORACLE_TRANSMITTER_… to another account",
             )
-    for account in (signer,) if transmitter is signer else (signer, transmitter):
+    accounts = [signer] if transmitter is signer else [signer, transmitter]
+    for account in accounts:
         try:
             await account.check()
         except RackstreamError as error:
@@ -246,7 +261,10 @@ async def _agents(setup: Setup, client: ChainClient, database: Database) -> Asyn
         spec, _ = await registry.spec_at(number, epoch_at(now))
         manifest = await gpu_sets.table(cluster_id, Digest(spec.gpu_set_root))
         gpus = [] if manifest is None else manifest.records(0, len(manifest))
-        by_agent: dict[Address, list[str]] = {agent: [] for agent in known} if not gpus else {}
+        by_agent: dict[Address, list[str]] = {}
+        if not gpus:
+            # Without a manifest, expect the agents that have sent batches before.
+            by_agent = {agent: [] for agent in known}
         for gpu in gpus:
             # Agents have to be ready when an hour begins.
             if gpu.in_service(now * 1_000, now * 1_000 + EPOCH_MS):
@@ -267,10 +285,8 @@ def _sending(
         )
     if not silent:
         return good("agents", f"{cluster}: all {len(by_agent)} agents are sending samples")
-    named = "; ".join(
-        f"{agent} ({', '.join(gpus[:_MAX_NAMED])}{', …' if len(gpus) > _MAX_NAMED else ''})"
-        for agent, gpus in list(silent.items())[:_MAX_NAMED]
-    )
+    first_silent = list(silent)[:_MAX_NAMED]
+    named = "; ".join(f"{agent} ({_shortened(silent[agent])})" for agent in first_silent)
     return noted(
         "agents",
         f"{cluster}: {len(silent)} of {len(by_agent)} agents have sent nothing for more than"
@@ -279,12 +295,19 @@ def _sending(
     )
 
 
+def _shortened(names: Sequence[str]) -> str:
+    text = ", ".join(names[:_MAX_NAMED])
+    if len(names) > _MAX_NAMED:
+        text += ", …"
+    return text
+
+
 async def _public_url(
     http: httpx.AsyncClient, url: str, account: Address, *, is_running: bool
 ) -> Finding:
     if not is_running:
         return unchecked("public", f"{url} is not checked, because the reporter is not running")
-    if failure := await failure_at(http, url, _SERVICE, account):
+    if failure := await failure_at(http, url, service=_SERVICE, mark=account):
         return bad("public", f"{failure}: start the TLS proxy, or correct {_PREFIX}PUBLIC_URL")
     return good("public", f"this reporter answers at {url}")
 
@@ -357,8 +380,9 @@ async def _manifests(
             continue
         for root, text in (await _gpu_sets(registry, number, epoch)).items():
             answers = await asyncio.gather(*(_has_manifest(peer, number, root) for peer in running))
-            are_answering = are_answering or any(answer is not None for answer in answers)
-            if True not in answers:
+            if any(answer is not None for answer in answers):
+                are_answering = True
+            if not any(answers):
                 missing.append(text)
     if not missing:
         return good("gpus", "the GPU manifests of all clusters are known")

@@ -54,8 +54,9 @@ class Relay:
         """Queue a batch for forwarding, and return the reporter's answer. Raises Overloaded."""
         with self._waiting(body):
             answer: asyncio.Future[RelayedResponse] = asyncio.Future()
-            # In valid JSON, a line break is white space. An empty line would not be counted.
-            self._queue.append((body.replace(b"\n", b"\r") or b" ", answer))
+            # Each batch must be one non-empty line. In JSON, \r is white space just like \n.
+            line = body.replace(b"\n", b"\r") if body else b" "
+            self._queue.append((line, answer))
             self._has_batches.set()
             return await answer
 
@@ -94,7 +95,9 @@ class Relay:
         taken: list[tuple[bytes, asyncio.Future[RelayedResponse]]] = []
         size = 0
         while self._queue and len(taken) < MAX_BULK_BATCHES:
-            if (size := size + len(self._queue[0][0]) + 1) > MAX_BULK_BYTES:
+            line, _ = self._queue[0]
+            size += len(line) + 1
+            if size > MAX_BULK_BYTES:
                 break
             taken.append(self._queue.popleft())
         if not self._queue:
@@ -109,10 +112,8 @@ class Relay:
         except (httpx.HTTPError, ValueError, KeyError, TypeError) as error:
             # Never refuse for good: agents would drop batches that the reporter has not seen.
             problem = problem_members(self._unavailable(reason_of(error)))
-            answers = [
-                RelayedResponse(HTTPStatus.SERVICE_UNAVAILABLE, json.dumps(problem).encode())
-            ]
-            answers *= len(taken)
+            failure = RelayedResponse(HTTPStatus.SERVICE_UNAVAILABLE, json.dumps(problem).encode())
+            answers = [failure] * len(taken)
         for (_, waiting), answer in zip(taken, answers, strict=True):
             if not waiting.done():
                 waiting.set_result(answer)
@@ -141,9 +142,8 @@ def create_relay_app(relay: Relay) -> FastAPI:
     @routes.post("/v1/samples")
     async def post_samples(request: Request) -> Response:
         status, body = await relay.submit(await read_body(request, MAX_BATCH_BYTES))
-        return Response(
-            body, status, media_type=MEDIA_TYPE if status >= 400 else "application/json"
-        )
+        media_type = MEDIA_TYPE if status >= 400 else "application/json"
+        return Response(body, status, media_type=media_type)
 
     routes.get("/livez")(get_livez)
 

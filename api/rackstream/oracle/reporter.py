@@ -127,7 +127,10 @@ class Reporter:
         first_sharded = schedule.first_sharded_epoch() or UINT32_MAX
         self._removals = HistoryStore(self._database, first_sharded * EPOCH_MS)
         self.batches = ArchivedBatches(
-            self._database, self._removals, archive, self.metrics.archive_failed
+            database=self._database,
+            history=self._removals,
+            archive=archive,
+            on_failure=self.metrics.archive_failed,
         )
         self.agreements = AgreementStore(self._database)
         self._reports = ReportStore(self._database)
@@ -152,7 +155,10 @@ class Reporter:
     def _build_intake(self) -> None:
         """Build the parts that receive manifests and samples."""
         self.manifests = Manifests(
-            self._watch, GpuSetStore(self._database), self._clock, self._workers
+            watch=self._watch,
+            store=GpuSetStore(self._database),
+            clock=self._clock,
+            workers=self._workers,
         )
         self.ingest = Ingest(
             watch=self._watch,
@@ -177,7 +183,7 @@ class Reporter:
         history = ChipHistory(
             self._platform,
             lambda cluster_id, root: known_roster(
-                self.manifests, self._current_peers(), cluster_id, root
+                self.manifests, peers=self._current_peers(), cluster_id=cluster_id, root=root
             ),
         )
         self.proof_intake = ProofIntake(
@@ -444,7 +450,9 @@ class Reporter:
 
     async def health(self) -> Health:
         """Check whether the reporter can work now, and report any problems that prevent this."""
-        failures = {"database": self._start_failure.message} if self._start_failure else {}
+        failures = {}
+        if self._start_failure:
+            failures["database"] = self._start_failure.message
         if self._is_started:
             failures = await self._runtime.failures()
         if signer := self._signer_failure():
@@ -456,12 +464,19 @@ class Reporter:
         if self._watch.failure is not None:
             failures["chain"] = self._watch.failure.message
         now = self._clock.now()
-        if (lag := snapshot.block.time - now) > MAX_CLOCK_LAG_SECONDS:
+        lag = snapshot.block.time - now
+        if lag > MAX_CLOCK_LAG_SECONDS:
             failures["clock"] = f"{lag} seconds behind the newest block"
-        if not (is_registered := self.address in snapshot.reporters):
+        is_registered = self.address in snapshot.reporters
+        if not is_registered:
             failures["registered"] = f"{self.address} is not in the set of reporters"
         self.metrics.ready.set(not failures)
-        return Health(failures, is_registered, snapshot.block.number, now)
+        return Health(
+            failures=failures,
+            is_registered=is_registered,
+            block_number=snapshot.block.number,
+            now=now,
+        )
 
     async def _failures(self) -> Mapping[str, str]:
         return (await self.health()).failures
@@ -475,7 +490,13 @@ class Reporter:
                 self._peers[address] = Peer(address, url, self._http)
         if settings.public_url and self.address in directory.members:
             now = self._watch.snapshot.block.time
-            wanted = Announcement("reporter", self.address, 0, settings.public_url, now)
+            wanted = Announcement(
+                service="reporter",
+                signer=self.address,
+                cluster_id=0,
+                url=settings.public_url,
+                number=now,
+            )
             sign = partial(self._accounts["reports"].sign, affects_health=False)
             await directory.publish(await directory.announce(wanted, sign))
 
@@ -494,11 +515,12 @@ class Reporter:
         await self.report_signer.restore_closed(
             snapshot.reporter_set_id, dict(snapshot.next_epochs)
         )
-        is_outdated = await self._transmitter.has_forgotten(oracle.block)
-        if is_outdated:
+        restored_at = self._settings.restored_at
+        if await self._transmitter.has_forgotten(oracle.block):
             _log.warning("the database is older than this reporter's transactions on chain")
-        if at := self._clock.now() if is_outdated else self._settings.restored_at:
-            self.report_signer.abstain(at, len(snapshot.reporters))
+            restored_at = self._clock.now()
+        if restored_at:
+            self.report_signer.abstain(restored_at, len(snapshot.reporters))
         self._start_failure = None
         self._is_started = True
         _log.info(
@@ -530,19 +552,15 @@ class Reporter:
         failures = {signs: account.failure for signs, account in self._accounts.items()}
         for signs, failure in failures.items():
             self.metrics.signers.labels(signs).set(failure is None)
-        return next(
-            (f"{signs}: {failure.message}" for signs, failure in failures.items() if failure), None
-        )
+        for signs, failure in failures.items():
+            if failure:
+                return f"{signs}: {failure.message}"
+        return None
 
     def _switched(self, before: Node, now: Node) -> None:
         self.metrics.switches.inc()
-        failure = before.failure
-        _log.warning(
-            "node switched",
-            before=before.host,
-            reason="the preferred node is back" if failure is None else failure.message,
-            now=now.host,
-        )
+        reason = "the preferred node is back" if before.failure is None else before.failure.message
+        _log.warning("node switched", before=before.host, reason=reason, now=now.host)
 
     async def _close(self) -> None:
         self._workers.close()

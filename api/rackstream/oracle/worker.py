@@ -37,20 +37,20 @@ class IngestWorker:
     def __init__(self, settings: OracleSettings, deployment: Deployment, database_url: str) -> None:
         chain_id = deployment.chain_id
         self._oracle = deployment.record_of("MetricsOracle")
-        self._client = client = ChainClient(
+        self._client = ChainClient(
             *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin, is_following=True
         )
-        self._watch = watch = ChainWatch(Platform(client, deployment))
-        clock: Clock = NewestBlockClock(watch) if settings.uses_chain_clock else SystemClock()
+        self._watch = ChainWatch(Platform(self._client, deployment))
+        clock: Clock = NewestBlockClock(self._watch) if settings.uses_chain_clock else SystemClock()
         self._database = Database(database_url)
         self._poll_seconds = settings.poll_seconds
         self._is_started = False
         self.metrics = Metrics()
         self._workers = Workers()
         self.ingest = Ingest(
-            watch=watch,
+            watch=self._watch,
             clock=clock,
-            manifests=Manifests(watch, GpuSetStore(self._database), clock),
+            manifests=Manifests(self._watch, GpuSetStore(self._database), clock),
             store=CommitStore(self._database),
             domain=agent_domain(chain_id, self._oracle.address),
             workers=self._workers,
@@ -84,7 +84,7 @@ class IngestWorker:
         if state.revision != HEAD or state.identity is None:
             raise NotStarted("waiting until a reporter of this release has opened the database")
         origin = await self._client.block(self._oracle.block)
-        if (state.identity.contract, state.identity.origin) != (self._oracle.address, origin.hash):
+        if state.identity.contract != self._oracle.address or state.identity.origin != origin.hash:
             raise DatabaseOfAnother(str(state.identity), f"contract {self._oracle.address}")
         await self._watch.refresh()
         self._is_started = True

@@ -77,9 +77,11 @@ async def get_difference(
     """Returns the GPUs added and removed since `base`, or status 413 if there are over 4,096."""
     known = reporter_of(request).manifests
     cluster = ClusterId(cluster_id)
-    roots = parse_digest(base, "base"), parse_digest(root, "root")
-    earlier, table = [await known.table(cluster, digest) for digest in roots]
+    old_root = parse_digest(base, "base")
+    new_root = parse_digest(root, "root")
+    old = await known.table(cluster, old_root)
+    new = await known.table(cluster, new_root)
     body = await asyncio.to_thread(
-        lambda: Difference(cluster, *roots, *table.since(earlier)).to_json()
+        lambda: Difference(cluster, old_root, new_root, *new.since(old)).to_json()
     )
     return Response(body, media_type="application/json")

@@ -57,6 +57,5 @@ async def get_nodes(
         digest = await reporter.manifests.root_at(cluster, None)
     else:
         digest = parse_digest(root, "root")
-    return NodeList.model_validate(
-        asdict(await reporter.nodes.page(cluster, digest, offset, limit))
-    )
+    page = await reporter.nodes.page(cluster, digest, offset=offset, limit=limit)
+    return NodeList.model_validate(asdict(page))

@@ -141,8 +141,8 @@ async def post_proof(request: Request) -> ProofReceipt:
     return ProofReceipt(
         id=to_hex(judged.id),
         reports=[
-            ReportVerdict(gpu_id=to_hex(it.gpu_id), refusal=it.refusal or None)
-            for it in judged.verdicts
+            ReportVerdict(gpu_id=to_hex(verdict.gpu_id), refusal=verdict.refusal or None)
+            for verdict in judged.verdicts
         ],
     )
 
@@ -164,7 +164,8 @@ async def get_unproven(
     the first byte of its agent's address."""
     reporter = reporter_of(request)
     hour = (ClusterId(cluster_id), Epoch(epoch))
-    if epoch > (now := reporter.current_epoch()):
+    now = reporter.current_epoch()
+    if epoch > now:
         raise InTheFuture("the epoch's start", epoch * EPOCH_MS, now * EPOCH_MS)
     if not await reporter.admissions.are_needed(*hour):
         return UnprovenGpus(cluster_id=cluster_id, epoch=epoch, is_attested=False, gpus=[])
@@ -174,7 +175,9 @@ async def get_unproven(
         raise Oversized("GPUs in a request without a shard", len(roster), LARGE_GPUS)
     shards = roster.shards if shard is None else [shard]
     reasons = await reporter.admissions.unproven(*hour, roster, shards)
-    names = {} if is_large else {it.gpu_id: it.uuid for it in await reporter.manifests.at(*hour)}
+    names = {}
+    if not is_large:
+        names = {gpu.gpu_id: gpu.uuid for gpu in await reporter.manifests.at(*hour)}
     gpus = [
         UnprovenGpu(
             gpu_id=to_hex(row.gpu_id),
@@ -221,9 +224,10 @@ async def get_chips(
 )
 async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) -> HeldChip:
     """Returns the cluster that the chip currently counts for, or 404 if there is none."""
-    for chip in (await get_chips(request, [pdi])).chips:
-        return chip
-    raise NotFound(f"no cluster holds the chip {pdi}", value=pdi)
+    held = await get_chips(request, [pdi])
+    if not held.chips:
+        raise NotFound(f"no cluster holds the chip {pdi}", value=pdi)
+    return held.chips[0]
 
 
 @proofs.get(
@@ -237,9 +241,10 @@ async def get_proof(
     request: Request, proof_id: Annotated[str, Path(alias="id", max_length=66)]
 ) -> Response:
     """Returns a stored proof by its id, which is the digest that the agent signed."""
-    for body in await reporter_of(request).proofs.bodies([parse_digest(proof_id, "id")]):
-        return Response(body, media_type="application/json")
-    raise NotFound(f"this reporter has no proof {proof_id}", value=proof_id)
+    bodies = await reporter_of(request).proofs.bodies([parse_digest(proof_id, "id")])
+    if not bodies:
+        raise NotFound(f"this reporter has no proof {proof_id}", value=proof_id)
+    return Response(bodies[0], media_type="application/json")
 
 
 @proofs.get(
@@ -274,7 +279,7 @@ async def get_shard_proofs(
     """Returns a shard's signed proofs, an empty line, and its signed batches, one per line. Both
     come in one response so that they match. Another reporter may have computed the same root from
     different proofs and batches."""
-    batches = await get_shard_batches(request, epoch, cluster_id, shard, root)
-    ids = (await get_proof_ids(request, epoch, cluster_id, shard, root)).body
+    batches = await get_shard_batches(request, epoch, cluster_id, shard=shard, root=root)
+    ids = (await get_proof_ids(request, epoch, cluster_id, shard=shard, root=root)).body
     bodies = await reporter_of(request).proofs.bodies(split_roots(bytes(ids)))
     return Response(b"\n".join(bodies) + b"\n\n" + batches.body, media_type=JSON_LINES)

@@ -138,7 +138,7 @@ async def get_metrics(
     points = await reporter_of(request).time_series.points(
         ClusterId(cluster_id), from_, to, step, by_gpu=by_gpu
     )
-    return responses.series(ClusterId(cluster_id), from_, to, step, points)
+    return responses.series(ClusterId(cluster_id), start=from_, end=to, step=step, points=points)
 
 
 @clusters.get(
@@ -234,7 +234,8 @@ async def get_gpus(
     if agent is not None and page is not None:
         raise Incoherent("the GPUs of one agent have no pages", value=page)
     if root is None:
-        digest = await manifests.root_at(cluster, None if epoch is None else Epoch(epoch))
+        wanted_epoch = None if epoch is None else Epoch(epoch)
+        digest = await manifests.root_at(cluster, wanted_epoch)
     else:
         digest = parse_digest(root, "root")
     table = await manifests.table(cluster, digest)
@@ -244,13 +245,14 @@ async def get_gpus(
         body = await asyncio.to_thread(lambda: GpuSet(cluster, table.agent_gpus(own)).to_manifest())
     elif page is not None:
         if page >= table.pages:
-            raise OutOfRange("page", page, 0, table.pages - 1)
+            raise OutOfRange("page", page, minimum=0, maximum=table.pages - 1)
         body = await asyncio.to_thread(manifest_pages.served_page, cluster, table, page)
     elif len(table) > MAX_IN_SETS:
         parts = manifest_pages.streamed(cluster, table)
         return StreamingResponse(parts, media_type="application/json")
     else:
-        body = await asyncio.to_thread((await manifests.with_root(cluster, digest)).to_manifest)
+        gpus = await manifests.with_root(cluster, digest)
+        body = await asyncio.to_thread(gpus.to_manifest)
     return Response(body, media_type="application/json")
 
 
@@ -299,9 +301,8 @@ async def get_readyz(request: Request) -> Response:
             for version, epoch in reporter.schedule.first_epochs.items()
         ],
     )
-    return JSONResponse(
-        readiness.model_dump(by_alias=True), status_code=200 if health.is_ready else 503
-    )
+    status = 200 if health.is_ready else 503
+    return JSONResponse(readiness.model_dump(by_alias=True), status_code=status)
 
 
 @operations.get(

@@ -112,12 +112,12 @@ async def post_bulk(request: Request) -> Response:
     The answer has one line per batch, in the same order. Each line is a receipt or an error. Its
     `status` is the HTTP status that the batch would get if it were sent alone.
     """
-    lines = [
-        {"status": 200, **responses.receipt(outcome)}
-        if isinstance(outcome, Accepted)
-        else problem_members(outcome)
-        for outcome in await _submit(request, is_bulk=True)
-    ]
+    lines = []
+    for outcome in await _submit(request, is_bulk=True):
+        if isinstance(outcome, Accepted):
+            lines.append({"status": 200, **responses.receipt(outcome)})
+        else:
+            lines.append(problem_members(outcome))
     return Response("".join([json.dumps(line) + "\n" for line in lines]), media_type=JSON_LINES)
 
 
@@ -126,27 +126,37 @@ async def _submit(request: Request, *, is_bulk: bool) -> Sequence[Outcome]:
     receiver.require_started()
     bodies: list[bytes] = []
     try:
-        body = await read_body(request, MAX_BULK_BYTES if is_bulk else MAX_BATCH_BYTES)
-        bodies = _lines(body) if is_bulk else [body]
+        if is_bulk:
+            bodies = _lines(await read_body(request, MAX_BULK_BYTES))
+        else:
+            bodies = [await read_body(request, MAX_BATCH_BYTES)]
         outcomes = await receiver.ingest.submit(bodies)
     except RackstreamError as error:
-        receiver.metrics.batch(error.code, count=len(bodies) or 1)
+        receiver.metrics.batch(error.code, count=max(len(bodies), 1))
         raise
+    _count_outcomes(receiver.metrics, outcomes)
+    return outcomes
+
+
+def _count_outcomes(metrics: Metrics, outcomes: Sequence[Outcome]) -> None:
     samples_stored = 0
     counts: Counter[str] = Counter()
     for outcome in outcomes:
-        if isinstance(outcome, Accepted):
-            counts["stored" if outcome.is_new else "duplicate"] += 1
-            samples_stored += outcome.batch.sample_count * outcome.is_new
-        else:
+        if not isinstance(outcome, Accepted):
             counts[outcome.code] += 1
+        elif outcome.is_new:
+            counts["stored"] += 1
+            samples_stored += outcome.batch.sample_count
+        else:
+            counts["duplicate"] += 1
     for label, count in counts.items():
-        receiver.metrics.batch(label, samples_stored if label == "stored" else 0, count)
-    return outcomes
+        sample_count = samples_stored if label == "stored" else 0
+        metrics.batch(label, sample_count, count)
 
 
 def _lines(body: bytes) -> list[bytes]:
     body = body.removesuffix(b"\n")
-    if (count := body.count(b"\n") + 1) > MAX_BULK_BATCHES:
+    count = body.count(b"\n") + 1
+    if count > MAX_BULK_BATCHES:
         raise Oversized("batches", count, MAX_BULK_BATCHES)
     return body.split(b"\n")

@@ -57,7 +57,9 @@ async def get_batch_roots(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
     """Returns the Merkle root of each batch's samples, as consecutive 32-byte values."""
-    return Response(await _batch_roots(request, epoch, cluster_id, shard, root), media_type=_BINARY)
+    return Response(
+        await _batch_roots(request, epoch, cluster_id, shard=shard, root=root), media_type=_BINARY
+    )
 
 
 @shards.get(
@@ -71,7 +73,7 @@ async def get_shard_batches(
 ) -> Response:
     """Returns the shard's signed batches, one per line. To recompute the shard, you need only these
     batches and the cluster's manifest."""
-    selection = Selection(await _batch_roots(request, epoch, cluster_id, shard, root))
+    selection = Selection(await _batch_roots(request, epoch, cluster_id, shard=shard, root=root))
     closer = reporter_of(request).shard_closer
     lines = await closer.batch_lines(ClusterId(cluster_id), Epoch(epoch), shard, selection)
     return Response(lines, media_type=JSON_LINES)
@@ -94,7 +96,8 @@ async def post_wanted_batches(
         raise Malformed("body", roots, "roots of 32 bytes each")
     closer = reporter_of(request).shard_closer
     lines = await closer.batch_lines(ClusterId(cluster_id), Epoch(epoch), shard, Selection(roots))
-    return Response(lines[: lines.rfind(b"\n", 0, MAX_LINES_BYTES) + 1], media_type=JSON_LINES)
+    last_newline = lines.rfind(b"\n", 0, MAX_LINES_BYTES)
+    return Response(lines[: last_newline + 1], media_type=JSON_LINES)
 
 
 @shards.get(

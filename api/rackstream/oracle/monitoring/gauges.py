@@ -47,10 +47,11 @@ class Gauges:
             }
         )
         waiting = await self.reports.waiting()
+        undisputed = [row for row in waiting if not row.is_held]
         self.metrics.waiting(
-            {row.cluster_id: row.count for row in waiting},
-            {row.cluster_id: row.held_count for row in waiting},
-            {row.cluster_id: max(now - row.final_at, 0) for row in waiting if not row.is_held},
+            epochs={row.cluster_id: row.count for row in waiting},
+            held={row.cluster_id: row.held_count for row in waiting},
+            overdue={row.cluster_id: max(now - row.final_at, 0) for row in undisputed},
         )
 
     async def _refresh_account(self) -> None:

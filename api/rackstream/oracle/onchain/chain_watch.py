@@ -142,7 +142,13 @@ class ChainWatch:
         measured = {
             number: Epoch(epoch) for number, epoch in zip(ids, epochs, strict=True) if epoch
         }
-        return ChainSnapshot(block, set_id, tuple(reporters), count, measured)
+        return ChainSnapshot(
+            block=block,
+            reporter_set_id=set_id,
+            reporters=tuple(reporters),
+            cluster_count=count,
+            next_epochs=measured,
+        )
 
 
 class NewestBlockClock:

@@ -86,7 +86,10 @@ class Transmitter:
         for report in unsettled:
             if not await self._is_settled(report) and await self._is_due(report):
                 header = ReportHeader(
-                    report.reporter_set_id, report.epoch, report.round, report.root
+                    reporter_set_id=report.reporter_set_id,
+                    epoch=report.epoch,
+                    round=report.round,
+                    root=report.root,
                 )
                 data = self._oracle.encode_post_report(header, report.figures, report.signatures)
                 await self._advance(Call(_purpose(report), self._oracle.address, data))
@@ -109,7 +112,8 @@ class Transmitter:
             if event.fields["transmitter"] == account:
                 purpose = f"report/{event.fields['reporterSetId']}/{event.fields['root'].hex()}"
                 return not await self.sender.store.of(purpose)
-            if (others := others + 1) > MAX_REPORTERS:
+            others += 1
+            if others > MAX_REPORTERS:
                 break
         return False
 
@@ -119,12 +123,13 @@ class Transmitter:
         await self.watch.refresh()
 
     async def _is_settled(self, report: AgreedReport) -> bool:
+        """Mark the report as settled if it is confirmed or superseded. Return whether it is."""
         newest = (await self.watch.refresh()).block.number
-        deep = max(newest - await depth_of(self.watch.client, self.confirmations), 0)
-        record = await self._oracle.report(report.root, block=deep)
+        confirmed = max(newest - await depth_of(self.watch.client, self.confirmations), 0)
+        record = await self._oracle.report(report.root, block=confirmed)
         if record.posted_at:
             outcome = Outcome.ON_CHAIN
-        elif await self._is_superseded(report, deep):
+        elif await self._is_superseded(report, confirmed):
             outcome = Outcome.SUPERSEDED
         else:
             return False

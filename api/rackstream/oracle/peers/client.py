@@ -197,9 +197,8 @@ class Peer:
         parameters: Mapping[str, str | Sequence[str]] | None = None,
         accepted: Collection[int] = (httpx.codes.OK,),
     ) -> Mapping[str, Any]:
-        return parse_object(
-            parse_json(await self._get(path, parameters, accepted=accepted), "answer"), "answer"
-        )
+        body = await self._get(path, parameters, accepted=accepted)
+        return parse_object(parse_json(body, "answer"), "answer")
 
     async def _get(
         self,
@@ -211,9 +210,10 @@ class Peer:
         body: bytes | None = None,
     ) -> bytes:
         """Send a GET request, or a POST if there is a `body`, and return the response."""
+        method = "GET" if body is None else "POST"
         try:
             async with self._client.stream(
-                "GET" if body is None else "POST", self.url + path, params=parameters, content=body
+                method, self.url + path, params=parameters, content=body
             ) as response:
                 if response.status_code not in accepted:
                     raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
@@ -246,9 +246,8 @@ def connect(
     client = httpx.AsyncClient(
         verify=tls_context(), timeout=timeout_seconds, follow_redirects=False
     )
-    return client, {
-        address: Peer(address, url, client) for address, url in urls.items() if address != own
-    }
+    peers = {address: Peer(address, url, client) for address, url in urls.items() if address != own}
+    return client, peers
 
 
 def among(peers: Mapping[Address, Peer], reporters: Collection[Address]) -> list[Peer]:

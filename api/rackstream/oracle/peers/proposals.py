@@ -69,10 +69,10 @@ class Proposal:
     @cached_property
     def report(self) -> Report:
         return Report(
-            self.reporter_set_id,
-            self.epoch,
-            self.round,
-            (cluster.report for cluster in self.clusters),
+            reporter_set_id=self.reporter_set_id,
+            epoch=self.epoch,
+            round_=self.round,
+            clusters=(cluster.report for cluster in self.clusters),
         )
 
     @property
@@ -96,6 +96,7 @@ class Proposal:
                 "signature": to_hex(signature),
             }
         )
+        # The clusters are large and already encoded, so insert them before the closing brace.
         return head[:-1] + b',"clusters":' + self.content + b"}"
 
 
@@ -122,10 +123,10 @@ def parse_proposal(body: bytes) -> SignedProposal:
     value = parse_object(parse_json(body, "proposal"), "proposal")
     epoch = Epoch(parse_uint(value.get("epoch"), "epoch", UINT32_MAX))
     proposal = Proposal(
-        parse_uint(value.get("reporterSetId"), "reporterSetId", UINT32_MAX),
-        epoch,
-        parse_uint(value.get("round"), "round", UINT32_MAX),
-        _clusters(value.get("clusters")),
+        reporter_set_id=parse_uint(value.get("reporterSetId"), "reporterSetId", UINT32_MAX),
+        epoch=epoch,
+        round=parse_uint(value.get("round"), "round", UINT32_MAX),
+        clusters=_clusters(value.get("clusters")),
     )
     claimed = parse_digest(value.get("root"), "root")
     if claimed != proposal.root:
@@ -143,7 +144,12 @@ def parse_proposal(body: bytes) -> SignedProposal:
 
 def restore(reporter_set_id: int, epoch: Epoch, round_: int, content: bytes) -> Proposal:
     """Rebuild a proposal from `content`, stored here or sent by a peer. Raises InvalidInput."""
-    return Proposal(reporter_set_id, epoch, round_, _clusters(parse_json(content, "clusters")))
+    return Proposal(
+        reporter_set_id=reporter_set_id,
+        epoch=epoch,
+        round=round_,
+        clusters=_clusters(parse_json(content, "clusters")),
+    )
 
 
 def _clusters(value: object) -> tuple[ClusterProposal, ...]:
@@ -174,14 +180,15 @@ def parse_ids(value: object) -> tuple[Digest, ...]:
 
 
 def _cluster_json(cluster: ClusterProposal) -> dict[str, object]:
-    shards = {str(shard): to_hex(root) for shard, root in cluster.shard_roots}
-    return {
-        **({"shardRoots": shards} if shards else {}),
+    fields: dict[str, object] = {
         "clusterId": cluster.cluster_id,
         "batchIds": [to_hex(batch_id) for batch_id in cluster.batch_ids],
         "sampleRoot": to_hex(cluster.report.sample_root),
         "figures": str(cluster.report.figures.pack()),
     }
+    if cluster.shard_roots:
+        fields["shardRoots"] = {str(shard): to_hex(root) for shard, root in cluster.shard_roots}
+    return fields
 
 
 def _canonical(value: object) -> bytes:

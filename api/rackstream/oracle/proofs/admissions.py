@@ -72,13 +72,19 @@ class Admissions:
         selection = selection or _ALL
         before_ms = selection.received_before_ms
         named = await self.store.with_ids(split_roots(selection.proof_ids))
-        proofs = [it for it in named if (it.cluster_id, it.epoch) == (cluster_id, epoch)]
-        proofs += await self.store.read_shard(cluster_id, epoch, shard, before_ms)
+        proofs = [
+            proof for proof in named if proof.cluster_id == cluster_id and proof.epoch == epoch
+        ]
+        proofs += await self.store.read_shard(
+            cluster_id, epoch, shard, received_before_ms=before_ms
+        )
         claims = claims_in([*named, *proofs])
         claims += await self.store.claims({claim.pdi for claim in claims}, epoch, before_ms)
         by_chip = await self.history.standing(claims, epoch)
         wanted = in_service(gpus.shard(shard), epoch)
-        return admit(wanted, proofs, lambda pdi: by_chip.get(pdi, ()), cluster_id)
+        return admit(
+            wanted, proofs, claims_of=lambda pdi: by_chip.get(pdi, ()), cluster_id=cluster_id
+        )
 
     async def unproven(
         self, cluster_id: ClusterId, epoch: Epoch, gpus: Roster, shards: Collection[int]
@@ -86,7 +92,8 @@ class Admissions:
         """Find the GPUs in these shards that lack a valid proof. Maps each to the reason."""
         found: dict[GpuId, str] = {}
         for shard in shards:
-            if (admission := await self.admit_shard(cluster_id, epoch, gpus, shard)) is None:
+            admission = await self.admit_shard(cluster_id, epoch, gpus, shard)
+            if admission is None:
                 break
             found.update(admission.unproven)
         return found
@@ -97,5 +104,10 @@ class Admissions:
         for claim in await self.store.claims(pdis, epoch, _ALL.received_before_ms):
             by_chip.setdefault(claim.pdi, []).append(claim)
         clusters = {claim.cluster_id for claims in by_chip.values() for claim in claims}
-        listings = {it: await self.history.listings(it, epoch) for it in clusters}
-        return [it for pdi in sorted(by_chip) for it in standing(by_chip[pdi], listings, epoch)[:1]]
+        listings = {cluster: await self.history.listings(cluster, epoch) for cluster in clusters}
+        oldest = []
+        for pdi in sorted(by_chip):
+            valid = standing(by_chip[pdi], listings, epoch)
+            if valid:
+                oldest.append(valid[0])
+        return oldest

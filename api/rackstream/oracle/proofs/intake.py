@@ -41,7 +41,7 @@ from rackstream.oracle.errors import Backdated
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.service.transactions.signers import SigningAccount
 from rackstream.store.samples.proofs import ProofStore
-from rackstream.types import ClusterId, Epoch, Signature
+from rackstream.types import ClusterId, Epoch, GpuId, Signature
 
 MAX_PROOFS_OF_GPU: Final = 8
 """The most proofs accepted per GPU and hour. An agent that keeps failing sends seven."""
@@ -105,7 +105,7 @@ class ProofIntake:
             if epoch not in self._challenges:
                 message = challenge(self.domain, epoch)
                 signature = await self.signer.sign(message, affects_health=False)
-                kept = {hour: it for hour, it in self._challenges.items() if hour >= oldest}
+                kept = {hour: signed for hour, signed in self._challenges.items() if hour >= oldest}
                 self._challenges = kept | {epoch: signature}
             return self._challenges[epoch]
 
@@ -145,10 +145,12 @@ class ProofIntake:
         own = replace(proof, reports=own_reports(proof, roster))
         digests = [chain_digest(report.evidence) for report in own.reports]
         stored, certified = await self.store.known(cluster_id, epoch, agent, digests)
-        if known := next((it for it in stored if it.id == proof_id), None):
-            return known
+        for known in stored:
+            if known.id == proof_id:
+                return known
         if not is_from_peer:
-            if epoch < (open_from := self._open_from(cluster_id)):
+            open_from = self._open_from(cluster_id)
+            if epoch < open_from:
                 raise _backdated(epoch, open_from)
             _check_load(own, stored)
         set_id = self.watch.snapshot.reporter_set_id
@@ -156,12 +158,13 @@ class ProofIntake:
         verdicts, chips, compressed = await self.workers.run(
             len(roster), _examine, body, own, family, self.domain, certified
         )
-        judged = JudgedProof(proof_id, cluster_id, epoch, verdicts)
+        judged = JudgedProof(id=proof_id, cluster_id=cluster_id, epoch=epoch, verdicts=verdicts)
+        _, spec_epoch = await self.history.spec(cluster_id, epoch)
         await self.store.add(
             judged,
             agent=agent,
             body=compressed,
-            spec_epoch=(await self.history.spec(cluster_id, epoch))[1],
+            spec_epoch=spec_epoch,
             chips=chips,
             received_at_ms=self.clock.now_ms(),
         )
@@ -176,8 +179,11 @@ class ProofIntake:
             raise InTheFuture("the epoch's start", epoch * EPOCH_MS, self.clock.now_ms())
 
     async def _family(self, cluster_id: ClusterId, epoch: Epoch) -> str | None:
+        """Return the chip family that the cluster must prove in `epoch`, if it needs proofs."""
         cluster = await self.watch.cluster(cluster_id)
-        if not 0 < cluster.first_epoch <= epoch <= (cluster.last_epoch or epoch):
+        has_started = 0 < cluster.first_epoch <= epoch
+        has_retired = 0 < cluster.last_epoch < epoch
+        if not has_started or has_retired:
             return None
         spec = await self.watch.spec(cluster_id, epoch)
         return required_family(spec.gpu_model, self.schedule, epoch)
@@ -194,15 +200,20 @@ def _examine(
     verdicts, the newly certified chips, and the whole proof as a compressed line of JSON."""
     import zstandard
 
-    is_line = body.isascii() and body.splitlines() == [body]
-    line = body if is_line and b"\0" not in body else parse_proof(body).to_json()
-    return *judge(own, family, domain, certified), zstandard.compress(line, 1)
+    is_line = body.isascii() and body.splitlines() == [body] and b"\0" not in body
+    line = body if is_line else parse_proof(body).to_json()
+    verdicts, chips = judge(own, family, domain, certified=certified)
+    return verdicts, chips, zstandard.compress(line, 1)
 
 
 def _check_load(proof: Proof, stored: Sequence[JudgedProof]) -> None:
-    counts = Counter(gpu for it in stored for gpu in {verdict.gpu_id for verdict in it.verdicts})
+    """Raise Overloaded if one of the proof's GPUs is already in too many stored proofs."""
+    counts: Counter[GpuId] = Counter()
+    for earlier in stored:
+        counts.update({verdict.gpu_id for verdict in earlier.verdicts})
     for name, _ in proof.reports:
-        if (count := counts[gpu_id_of(name)]) >= MAX_PROOFS_OF_GPU:
+        count = counts[gpu_id_of(name)]
+        if count >= MAX_PROOFS_OF_GPU:
             raise Overloaded(f"proofs of GPU {name} in this hour", count, MAX_PROOFS_OF_GPU)
 
 

@@ -116,7 +116,8 @@ class Archivist:
             _log.info("samples deleted", cluster=cluster_id, epoch=counted.epoch)
 
     async def _archive_final(self, cluster_id: ClusterId, archive: Archive) -> None:
-        first = max(await self.history.of(cluster_id))
+        progress = await self.history.of(cluster_id)
+        first = max(progress.archived_until, progress.deleted_until)
         until = epoch_at(self.clock.now()) - _KEPT_EPOCHS
         async for counted in self._final(cluster_id, first, until):
             # Without its manifest, no batch of the hour was accepted.
@@ -141,7 +142,8 @@ class Archivist:
 
     async def _write_documents(self, counted: CountedEpoch, archive: Archive) -> None:
         cluster_id = counted.cluster_id
-        if (proposal := await self.agreements.proposal(counted.root)) is not None:
+        proposal = await self.agreements.proposal(counted.root)
+        if proposal is not None:
             await asyncio.to_thread(archive.write, proposal_name(counted.root), proposal)
         root = Digest((await self.watch.spec(cluster_id, counted.epoch)).gpu_set_root)
         if self._written_manifests.get(cluster_id) != root:
@@ -167,13 +169,18 @@ class Archivist:
                 return
             used = None
             if root := roots.get(shard):
-                used = await self.closed_shards.part("batch_roots", cluster_id, epoch, shard, root)
+                used = await self.closed_shards.part(
+                    "batch_roots", cluster_id, epoch, shard=shard, root=root
+                )
             name = shard_name(cluster_id, epoch, shard)
             checksum = await self.workers.run(
                 gpus, write_shard, archive, name, stored, Selection(used or b"")
             )
-            file = ArchivedShard(epoch, shard, counts.get(shard, 0), checksum)
+            file = ArchivedShard(
+                epoch=epoch, shard=shard, sample_count=counts.get(shard, 0), checksum=checksum
+            )
             await self.history.replace_by_file(cluster_id, file, removable.get(shard, 0))
 
         done = {file.shard for file in await self.history.archived(cluster_id, [epoch])}
-        await map_concurrently(move, sorted({*counts, *roots} - done), _PARALLEL_SHARDS)
+        remaining = (counts.keys() | roots.keys()) - done
+        await map_concurrently(move, sorted(remaining), _PARALLEL_SHARDS)

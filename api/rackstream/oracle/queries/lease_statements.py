@@ -57,7 +57,9 @@ class LeaseStatements:
         # For final hours that are not settled: the missing GPU-seconds by lease id.
         self._measured: dict[tuple[ClusterId, Epoch], Mapping[int, int]] = {}
         # Requests take turns, so that they cannot crowd out the work on reports.
-        self._reading, self._measuring, self._signing = (asyncio.Lock() for _ in range(3))
+        self._reading = asyncio.Lock()
+        self._measuring = asyncio.Lock()
+        self._signing = asyncio.Lock()
 
     async def sign(self, lease_id: int, until_epoch: int) -> tuple[LeaseStatement, Signature]:
         """Build and sign a statement for as many unsettled hours before `until_epoch` as possible.
@@ -83,7 +85,12 @@ class LeaseStatements:
             missing.append(by_lease[lease_id])
         if not missing:
             raise NothingToState(lease_id, first)
-        statement = LeaseStatement(lease_id, first, Epoch(first + len(missing)), sum(missing))
+        statement = LeaseStatement(
+            lease_id=lease_id,
+            from_epoch=first,
+            until_epoch=Epoch(first + len(missing)),
+            missing_gpu_seconds=sum(missing),
+        )
         message = statement.message(leases_domain(contract.client.chain_id, contract.address))
         async with self._signing:
             return statement, await self.signer.sign(message, affects_health=False)
@@ -127,12 +134,15 @@ class LeaseStatements:
     ) -> Mapping[int, int] | None:
         """Return an hour's undelivered GPU seconds by lease id, cached. None if the hour is not
         final or its samples are missing."""
+        # If `forget` replaces the cache meanwhile, an outdated result must not enter the new one.
         measured = self._measured
         key = (cluster_id, epoch)
         if key not in measured:
             async with self._measuring:
-                if key not in measured and (found := await self._measure(book, *key)) is not None:
-                    measured[key] = found
+                if key not in measured:
+                    found = await self._measure(book, cluster_id, epoch)
+                    if found is not None:
+                        measured[key] = found
         return measured.get(key)
 
     async def _measure(

@@ -1,5 +1,4 @@
-"""Finds the GPU machines that send no samples. The result for a large cluster is cached for 30
-s."""
+"""Finds the GPU machines that send no samples. A large cluster's result is cached for 30 s."""
 
 from __future__ import annotations
 
@@ -40,11 +39,16 @@ class NodeQueries:
     async def _recent(self, cluster_id: ClusterId, root: Digest, table: GpuTable) -> NodeCensus:
         async with self._counting:
             now = self._clock.now()
-            self._kept = {key: kept for key, kept in self._kept.items() if now < kept[0]}
+            self._kept = {
+                key: (expires_at, census)
+                for key, (expires_at, census) in self._kept.items()
+                if now < expires_at
+            }
             if (cluster_id, root) not in self._kept:
                 census = await self._count(cluster_id, table)
                 self._kept[cluster_id, root] = now + _KEPT_SECONDS, census
-            return self._kept[cluster_id, root][1]
+            _, census = self._kept[cluster_id, root]
+            return census
 
     async def _count(self, cluster_id: ClusterId, table: GpuTable) -> NodeCensus:
         found = await self._store.progress_by_account(cluster_id, self._clock.now_ms())

@@ -116,7 +116,7 @@ class ReportIndexer:
     async def _index(self, snapshot: ChainSnapshot) -> None:
         target = snapshot.block.number - await depth_of(self.watch.client, self.confirmations)
         stored = await self.store.position()
-        position = stored and self._read_beyond.get(stored, stored)
+        position = None if stored is None else self._read_beyond.get(stored, stored)
         if position is not None and await self._is_replaced(position, snapshot):
             _log.warning("chain reorganised: indexing again", from_block=position.block_number)
             await self.store.clear()
@@ -126,7 +126,9 @@ class ReportIndexer:
         at = self.first_block if position is None else position.block_number + 1
         while at <= target:
             until = min(target, at + _MAX_BLOCKS - 1)
-            stored = await self._read(at, until, snapshot, stored)
+            stored = await self._read(
+                from_block=at, until_block=until, snapshot=snapshot, stored=stored
+            )
             at = until + 1
 
     async def _is_replaced(self, position: Position, snapshot: ChainSnapshot) -> bool:
@@ -152,13 +154,19 @@ class ReportIndexer:
         if not events and stored and last.number - stored.block_number < _MAX_BLOCKS:
             self._read_beyond = {stored: position}
             return stored
+        await self._store_events(events, position)
+        return position
+
+    async def _store_events(self, events: Sequence[DecodedEvent], position: Position) -> None:
+        """Store the reports and epochs of these events, and update the metrics."""
         reports = [event for event in events if event.name == "ReportPosted"]
         epochs: list[CountedEpoch] = []
         for event in events:
             if event.name != "ReportPosted":
                 epochs.append(await self._epoch(event, reports, epochs))
         posted = [await self._posted(report) for report in reports]
-        self._may_be_incomplete |= bool(posted)
+        if posted:
+            self._may_be_incomplete = True
         await self.store.advance(position, posted, epochs)
         for found in posted:
             for signed in found.signed_reports():
@@ -168,28 +176,30 @@ class ReportIndexer:
         for report in reports:
             block = await self.watch.client.block(report.log.block_number)
             self.metrics.to_chain.observe(block.time - epoch_end(Epoch(report.fields["epoch"])))
-        return position
 
     async def _posted(self, event: DecodedEvent) -> PostedReport:
         fields = event.fields
         log = event.log
         call = await self.watch.oracle.posted_call(log.tx_hash)
         root = Digest(fields["root"])
-        if call is not None and call.header.root != root:
-            # Another contract posted several reports in one transaction.
-            call = None
-        return PostedReport(
+        report = PostedReport(
             root=root,
             epoch=Epoch(fields["epoch"]),
             reporter_set_id=fields["reporterSetId"],
             transmitter=Address(fields["transmitter"]),
-            round=None if call is None else call.header.round,
-            figures=None if call is None else call.figures,
-            signatures=None if call is None else call.signatures,
+            round=None,
+            figures=None,
+            signatures=None,
             final_at=fields["finalAt"],
             tx_hash=Digest(log.tx_hash),
             block_number=log.block_number,
             block_hash=Digest(log.block_hash),
+        )
+        # The roots differ if another contract posted several reports in one transaction.
+        if call is None or call.header.root != root:
+            return report
+        return replace(
+            report, round=call.header.round, figures=call.figures, signatures=call.signatures
         )
 
     async def _epoch(
@@ -199,10 +209,8 @@ class ReportIndexer:
         epoch = Epoch(event.fields["epoch"])
         root = _root_with(event, reports)
         if root is None:
-            # Finalized or settled in a later transaction than the report's.
-            earlier = next(
-                (e for e in indexed if (e.cluster_id, e.epoch) == (cluster_id, epoch)), None
-            ) or await self.store.counted(cluster_id, epoch)
+            # The epoch was finalized or settled in a later transaction than the report's.
+            earlier = await self._find_epoch(cluster_id, epoch, indexed)
             if earlier is None:
                 raise ChainError(
                     f"epoch {epoch} of cluster {cluster_id}: {event.name} without a report",
@@ -210,13 +218,21 @@ class ReportIndexer:
                 )
             root = earlier.root
         return CountedEpoch(
-            cluster_id,
-            epoch,
-            root,
-            event.fields["figures"],
+            cluster_id=cluster_id,
+            epoch=epoch,
+            root=root,
+            figures=event.fields["figures"],
             is_final=event.name == "FiguresFinal",
             is_held=event.name == "FiguresHeld",
         )
+
+    async def _find_epoch(
+        self, cluster_id: ClusterId, epoch: Epoch, unstored: Sequence[CountedEpoch]
+    ) -> CountedEpoch | None:
+        for counted in unstored:
+            if counted.cluster_id == cluster_id and counted.epoch == epoch:
+                return counted
+        return await self.store.counted(cluster_id, epoch)
 
     async def _complete_proposals(self) -> None:
         now = asyncio.get_running_loop().time()
@@ -238,7 +254,9 @@ class ReportIndexer:
     async def _from_peers(self, root: Digest, epoch: Epoch) -> Proposal | None:
         for peer in self.peers():
             try:
-                proposal = restore(0, epoch, 0, await peer.proposal(root))
+                proposal = restore(
+                    reporter_set_id=0, epoch=epoch, round_=0, content=await peer.proposal(root)
+                )
                 if proposal.root == root and await self._has_samples(proposal, peer):
                     return proposal
             except (Unavailable, InvalidInput) as error:
@@ -260,7 +278,7 @@ class ReportIndexer:
             for part in measured
         ]
         for parts in (measured, claimed):
-            proposal = Proposal(0, epoch, 0, tuple(parts))
+            proposal = Proposal(reporter_set_id=0, epoch=epoch, round=0, clusters=tuple(parts))
             if proposal.root == root:
                 return proposal
         return None

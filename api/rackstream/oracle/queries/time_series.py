@@ -120,7 +120,8 @@ class TimeSeries:
             from_ms, until_ms = epoch_window_ms(epoch)
             from_ms = max(from_ms, start * 1_000)
             until_ms = min(until_ms, end * 1_000)
-            periods = None if until_ms % PERIOD_MS else sums.get(epoch)
+            is_aligned = until_ms % PERIOD_MS == 0
+            periods = sums.get(epoch) if is_aligned else None
             spec = await self.watch.spec(cluster_id, epoch)
             # If the manifest of an earlier epoch is unknown, that time has no figures.
             gpus = Roster(b"")
@@ -157,13 +158,17 @@ class TimeSeries:
         for has_sums, group in groupby(parts, lambda part: part.periods is not None):
             if not has_sums:
                 run = list(group)
-                windows.append((run[0].from_ms - LOOKBACK_MS, run[-1].until_ms))
-                points = -(-(run[-1].until_ms - run[0].from_ms) // (step * 1_000))
+                from_ms = run[0].from_ms
+                until_ms = run[-1].until_ms
+                windows.append((from_ms - LOOKBACK_MS, until_ms))
+                points = len(range(from_ms, until_ms, step * 1_000))
                 work += points * max(len(part.gpus) for part in run)
-        if work > (limit := MAX_LISTED_GPUS if by_gpu else MAX_GPU_POINTS):
+        limit = MAX_LISTED_GPUS if by_gpu else MAX_GPU_POINTS
+        if work > limit:
             raise Oversized("GPUs times points", work, limit)
         # Counting the samples of so many GPUs would take long.
-        if (gpus := max(len(part.gpus) for part in parts)) > MAX_GPUS_FROM_SAMPLES:
+        gpus = max(len(part.gpus) for part in parts)
+        if gpus > MAX_GPUS_FROM_SAMPLES:
             raise Oversized("GPUs in a time without stored sums", gpus, MAX_GPUS_FROM_SAMPLES)
         count = 0
         for window in windows:
@@ -186,14 +191,14 @@ class TimeSeries:
     def _check(self, start: int, end: int, step: int) -> None:
         for name, value in (("from", start), ("to", end)):
             if not 0 <= value <= UINT32_MAX:
-                raise OutOfRange(name, value, 0, UINT32_MAX)
+                raise OutOfRange(name, value, minimum=0, maximum=UINT32_MAX)
         if end <= start:
             raise Incoherent(f"from {start} is not before to {end}", value=start, limit=end)
         if step < MIN_STEP_SECONDS:
-            raise OutOfRange("step", step, MIN_STEP_SECONDS, UINT32_MAX)
+            raise OutOfRange("step", step, minimum=MIN_STEP_SECONDS, maximum=UINT32_MAX)
         if end - start > MAX_SECONDS:
             raise Oversized("seconds between from and to", end - start, MAX_SECONDS)
-        points = -(-(end - start) // step)
+        points = len(range(start, end, step))
         if points > MAX_POINTS:
             raise Oversized("points", points, MAX_POINTS)
 
@@ -211,22 +216,29 @@ class _Part:
     unproven: Collection[GpuId]
 
 
+def _samples_by_gpu(
+    stored: Iterable[StoredBatches], from_ms: int, until_ms: int
+) -> dict[bytes, list[Sample]]:
+    batches = (found.signed.batch for shard in stored for found in batches_in(shard))
+    samples = chain.from_iterable(batch.samples for batch in batches)
+    by_gpu: dict[bytes, list[Sample]] = {}
+    for sample in canonical_samples(samples, from_ms, until_ms):
+        by_gpu.setdefault(sample.gpu, []).append(sample)
+    return by_gpu
+
+
 def _points(
     stored: Iterable[StoredBatches],
     windows: Sequence[tuple[int, int]],
     parts: Sequence[_Part],
     uuids: Mapping[GpuId, str] | None,
 ) -> list[Point]:
+    """Compute one point for each window, which is a start and an end in Unix seconds."""
     if not windows:
         return []
-    samples = canonical_samples(
-        (s for shard in stored for found in batches_in(shard) for s in found.signed.batch.samples),
-        windows[0][0] * 1_000,
-        windows[-1][1] * 1_000,
-    )
-    by_gpu: dict[bytes, list[Sample]] = {}
-    for sample in samples:
-        by_gpu.setdefault(sample.gpu, []).append(sample)
+    first_second, _ = windows[0]
+    _, last_second = windows[-1]
+    by_gpu = _samples_by_gpu(stored, first_second * 1_000, last_second * 1_000)
     times = {gpu: [sample.at_ms for sample in own] for gpu, own in by_gpu.items()}
     points: list[Point] = []
     for start, end in windows:
@@ -243,13 +255,16 @@ def _points(
                 first = from_ms % EPOCH_MS // PERIOD_MS
                 summed += part.periods[first : first + (until_ms - from_ms) // PERIOD_MS]
             for gpu in part.gpus:
-                at = [] if gpu.gpu_id in part.unproven else times.get(gpu.gpu_id, [])
-                near = by_gpu.get(gpu.gpu_id, [])[
-                    bisect_left(at, from_ms - LOOKBACK_MS) : bisect_left(at, until_ms)
-                ]
+                near: list[Sample] = []
+                if gpu.gpu_id in by_gpu and gpu.gpu_id not in part.unproven:
+                    low = bisect_left(times[gpu.gpu_id], from_ms - LOOKBACK_MS)
+                    high = bisect_left(times[gpu.gpu_id], until_ms)
+                    near = by_gpu[gpu.gpu_id][low:high]
                 measured = part.measure_gpu(gpu, near, from_ms, until_ms)
                 gpus.setdefault(gpu.gpu_id, []).append(measured)
         figures = floor_totals(total(chain(summed, *gpus.values())), max_watts)
-        listed = None if uuids is None else {uuids[id_]: total(gpus[id_]) for id_ in sorted(gpus)}
-        points.append(Point(start, end, figures, listed))
+        listed = None
+        if uuids is not None:
+            listed = {uuids[gpu_id]: total(gpus[gpu_id]) for gpu_id in sorted(gpus)}
+        points.append(Point(start=start, end=end, figures=figures, gpus=listed))
     return points

@@ -18,7 +18,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import combinations
+from itertools import chain, combinations
 from typing import Final
 
 import structlog
@@ -121,7 +121,7 @@ class EquivocationDetector:
         if count >= MAX_REPORTS_PER_EPOCH:
             return
         is_new = await self.store.add(
-            signer, report, report.digest(self.domain), self.clock.now_ms()
+            signer, report, digest=report.digest(self.domain), at_ms=self.clock.now_ms()
         )
         self._stored.append(report)
         if not is_new:
@@ -162,10 +162,11 @@ class EquivocationDetector:
         """Return up to 100 proofs of double signing, newest first: one per signer and round."""
         found = []
         for signer, reports in await self.store.repeated(_MAX_PROOFS):
-            proofs = (equivocation(signer, *pair) for pair in combinations(reports, 2))
-            proof = next((found for found in proofs if found is not None), None)
-            if proof is not None:
-                found.append(proof)
+            for first, second in combinations(reports, 2):
+                proof = equivocation(signer, first, second)
+                if proof is not None:
+                    found.append(proof)
+                    break
         return found
 
     async def ask_peers(self) -> None:
@@ -174,7 +175,7 @@ class EquivocationDetector:
         running = epoch_at(self.clock.now())
         for epoch in (Epoch(running - 2), Epoch(running - 1)):
             seen = await asyncio.gather(*(_seen_by(peer, set_id, epoch) for peer in self.peers()))
-            for report in (report for reports in seen for report in reports):
+            for report in chain.from_iterable(seen):
                 await self.record(report)
 
 

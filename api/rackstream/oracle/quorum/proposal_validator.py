@@ -99,6 +99,8 @@ class ProposalValidator:
             snapshot = await self._snapshot_for(proposal)
             await self.equivocation_detector.record_report(proposal.report, signed.signature)
             self._check_turn(proposal, proposer, snapshot)
+            self._check_time(proposal.epoch, proposal.round)
+            self._check_next_epoch(proposal, snapshot)
             self._check_rules(proposal.epoch, signed.rules_version)
             await self._check_clusters(proposal, self.peers.get(proposer))
             signature = await self.report_signer.sign(proposal)
@@ -114,14 +116,13 @@ class ProposalValidator:
     async def _snapshot_for(self, proposal: Proposal) -> ChainSnapshot:
         """Return the chain's cached state. Refresh it first if the proposal does not fit it."""
         snapshot = self.watch.current()
-        if (
-            snapshot.reporter_set_id != proposal.reporter_set_id
-            or round_at(self.clock.now(), proposal.epoch) < proposal.round
-            or any(
-                snapshot.next_epochs.get(cluster.cluster_id) != proposal.epoch
-                for cluster in proposal.clusters
-            )
-        ):
+        is_same_set = snapshot.reporter_set_id == proposal.reporter_set_id
+        has_round_begun = proposal.round <= round_at(self.clock.now(), proposal.epoch)
+        is_next_epoch = all(
+            snapshot.next_epochs.get(cluster.cluster_id) == proposal.epoch
+            for cluster in proposal.clusters
+        )
+        if not (is_same_set and has_round_begun and is_next_epoch):
             snapshot = await self.watch.refresh()
         return snapshot
 
@@ -147,6 +148,8 @@ class ProposalValidator:
                 value=proposer,
                 limit=expected,
             )
+
+    def _check_time(self, epoch: Epoch, round_: int) -> None:
         now = self.clock.now()
         if now < epoch_end(epoch):
             raise ProposalRefused(
@@ -165,6 +168,9 @@ class ProposalValidator:
                 limit=own_round,
                 is_passing=True,
             )
+
+    def _check_next_epoch(self, proposal: Proposal, snapshot: ChainSnapshot) -> None:
+        epoch = proposal.epoch
         for cluster in proposal.clusters:
             next_epoch = snapshot.next_epochs.get(cluster.cluster_id)
             if next_epoch != epoch:

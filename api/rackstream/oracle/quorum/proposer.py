@@ -132,19 +132,14 @@ class Proposer:
         snapshot = self.watch.current()
         if self.account not in snapshot.reporters:
             return True
-        waiting: defaultdict[Epoch, list[ClusterId]] = defaultdict(list)
         now = self.clock.now()
-        # After a restore, the waiting time must also have passed by the chain's clock.
-        seen_at = min(now, snapshot.block.time) if self.watch.client.has_regular_blocks else now
+        waiting: defaultdict[Epoch, list[ClusterId]] = defaultdict(list)
         for cluster_id, epoch in snapshot.next_epochs.items():
             if now >= epoch_end(epoch):
                 waiting[epoch].append(cluster_id)
         for epoch in sorted(waiting):
             round_ = round_at(now, epoch)
-            is_own = proposer_of(snapshot.reporters, epoch, round_) == self.account
-            if not is_own or not self.report_signer.may_sign(epoch, round_at(seen_at, epoch)):
-                continue
-            if self._is_handing_over(snapshot, epoch, now):
+            if not self._may_propose(snapshot, epoch, now):
                 continue
             clusters = await self._with_manifest(epoch, waiting[epoch], snapshot)
             if not clusters or not await self._is_closed(snapshot, epoch, round_, clusters):
@@ -153,6 +148,16 @@ class Proposer:
                 continue
             return await self._propose(snapshot, epoch, round_, clusters)
         return True
+
+    def _may_propose(self, snapshot: ChainSnapshot, epoch: Epoch, now: int) -> bool:
+        """Whether it is this reporter's turn, and it has no reason to wait."""
+        if proposer_of(snapshot.reporters, epoch, round_at(now, epoch)) != self.account:
+            return False
+        # After a restore, the pause in signing must also be over by the chain's clock.
+        seen_at = min(now, snapshot.block.time) if self.watch.client.has_regular_blocks else now
+        if not self.report_signer.may_sign(epoch, round_at(seen_at, epoch)):
+            return False
+        return not self._is_handing_over(snapshot, epoch, now)
 
     def _is_handing_over(self, snapshot: ChainSnapshot, epoch: Epoch, now: int) -> bool:
         """Whether another reporter's round has just ended. A second copy of its report would
@@ -164,6 +169,7 @@ class Proposer:
     async def _with_manifest(
         self, epoch: Epoch, clusters: Iterable[ClusterId], snapshot: ChainSnapshot
     ) -> frozenset[ClusterId]:
+        """Select the clusters whose manifest is stored here, or can be fetched from a peer."""
         known: set[ClusterId] = set()
         for cluster_id in clusters:
             try:
@@ -218,14 +224,17 @@ class Proposer:
         if proposal is None and round_ > 0:
             finished = await self._signed_by_quorum(snapshot, epoch, clusters, needed)
             if finished is not None:
-                await self._complete(snapshot.reporters, *finished, started)
+                report, signatures = finished
+                await self._complete(snapshot.reporters, report, signatures, started)
                 return True
         if proposal is None:
             proposal = await self._compute(snapshot, epoch, round_, clusters)
         own = await self.report_signer.sign(proposal)
         signatures = {self.account: own}
         if len(signatures) < needed:
-            signatures |= await self._collect(snapshot, proposal, own, needed - len(signatures))
+            signatures |= await self._collect(
+                snapshot, proposal, own, needed=needed - len(signatures)
+            )
         if len(signatures) < needed:
             self.metrics.not_agreed()
             _log.warning(
@@ -244,7 +253,12 @@ class Proposer:
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> Proposal:
         parts = await self.evidence(epoch).compute(clusters, epoch, self._others(snapshot))
-        return Proposal(snapshot.reporter_set_id, epoch, round_, tuple(parts))
+        return Proposal(
+            reporter_set_id=snapshot.reporter_set_id,
+            epoch=epoch,
+            round=round_,
+            clusters=tuple(parts),
+        )
 
     async def _collect(
         self, snapshot: ChainSnapshot, proposal: Proposal, own: Signature, needed: int
@@ -260,7 +274,8 @@ class Proposer:
             for answer in asyncio.as_completed(requests):
                 signed = await answer
                 if signed is not None:
-                    signatures[signed[0]] = signed[1]
+                    signer, signature = signed
+                    signatures[signer] = signature
                 if len(signatures) >= needed:
                     break
         finally:
@@ -298,27 +313,30 @@ class Proposer:
     ) -> tuple[Report, dict[Address, Signature]] | None:
         """Find a report that a quorum signed in an earlier round; return it with the signatures."""
         found: defaultdict[tuple[Digest, int], dict[Address, Signature]] = defaultdict(dict)
-        for signed in await self.report_signer.signed_in(snapshot.reporter_set_id, epoch):
+        set_id = snapshot.reporter_set_id
+        for signed in await self.report_signer.signed_in(set_id, epoch):
             found[signed.root, signed.round][self.account] = signed.signature
         others = self._others(snapshot)
-        set_id = snapshot.reporter_set_id
         received = await asyncio.gather(
             *(self._signatures_of(peer, set_id, epoch) for peer in others)
         )
         for peer, entries in zip(others, received, strict=True):
             for root, round_, signature in entries:
                 found[root, round_][peer.address] = signature
+
         for (root, round_), signatures in found.items():
             if len(signatures) < needed:
                 continue
-            report = await self._report_of(root, set_id, epoch, round_, others)
-            if report is None or not clusters.issuperset(c.cluster_id for c in report.clusters):
+            report = await self._report_of(
+                root, reporter_set_id=set_id, epoch=epoch, round_=round_, peers=others
+            )
+            if report is None or any(part.cluster_id not in clusters for part in report.clusters):
                 continue
             digest = report.digest(self.domain)
             valid = {
-                who: signature
-                for who, signature in signatures.items()
-                if _is_by(who, digest, signature)
+                signer: signature
+                for signer, signature in signatures.items()
+                if _is_signed_by(signer, digest, signature)
             }
             if len(valid) >= needed:
                 return report, valid
@@ -374,8 +392,9 @@ class Proposer:
 
         `reporters` is the set that the report is for; the chain may have a newer one by now.
         """
-        # Only as many signatures as the contract needs, in its order: each costs gas.
-        chosen = [peer for peer in reporters if peer in signatures][: quorum(len(reporters))]
+        # Each signature costs gas, so send only a quorum, in the order that the contract expects.
+        signers = [peer for peer in reporters if peer in signatures]
+        chosen = signers[: quorum(len(reporters))]
         agreed = AgreedReport(
             reporter_set_id=report.reporter_set_id,
             epoch=report.epoch,
@@ -400,8 +419,8 @@ class Proposer:
         return among(self.peers, snapshot.reporters)
 
 
-def _is_by(who: Address, digest: Digest, signature: Signature) -> bool:
+def _is_signed_by(signer: Address, digest: Digest, signature: Signature) -> bool:
     try:
-        return recover(digest, signature) == who
+        return recover(digest, signature) == signer
     except BadSignature:
         return False

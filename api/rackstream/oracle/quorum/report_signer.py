@@ -43,7 +43,8 @@ class ReportSigner:
 
     def __post_init__(self) -> None:
         self._lock = asyncio.Lock()
-        self._forgotten_at = self._abstains_until = 0
+        self._forgotten_at = 0
+        self._abstains_until = 0
 
     def abstain(self, forgotten_at: int, reporters: int) -> None:
         """After a database restore, pause signing for the epochs that ended by `forgotten_at`. The
@@ -54,8 +55,9 @@ class ReportSigner:
         with the first round after the pause.
         """
         is_needed = quorum(reporters) >= reporters
+        pause_seconds = 2 * ROUND_SECONDS if is_needed else EPOCH_SECONDS
         self._forgotten_at = forgotten_at
-        self._abstains_until = forgotten_at + (2 * ROUND_SECONDS if is_needed else EPOCH_SECONDS)
+        self._abstains_until = forgotten_at + pause_seconds
 
     def may_sign(self, epoch: Epoch, round_: int) -> bool:
         """Whether this round is outside the pause in signing that `abstain` starts."""
@@ -76,14 +78,21 @@ class ReportSigner:
         root = proposal.root
         async with self._lock:
             promised = await self.store.promised(set_id, epoch)
-            self._refuse_another(proposal, [root for root in promised if root.round == round_])
+            in_round = [promise for promise in promised if promise.round == round_]
+            self._refuse_another(proposal, in_round)
             for signed in await self.store.signed(set_id, epoch):
                 if (signed.round, signed.root) == (round_, root):
                     return signed.signature
             if not self.may_sign(epoch, round_):
                 message = f"this reporter was restored, and may have signed epoch {epoch} before"
                 raise ProposalRefused("signed-another", message, value=to_hex(root))
-            promise = PromisedRoot(set_id, epoch, round_, root, proposal.content)
+            promise = PromisedRoot(
+                reporter_set_id=set_id,
+                epoch=epoch,
+                round=round_,
+                root=root,
+                content=proposal.content,
+            )
             await self.store.promise(promise, self.clock.now_ms())
             await self.ingest.close([cluster.cluster_id for cluster in proposal.clusters], epoch)
             signature = await self.signer.sign(proposal.report.message(self.domain))
@@ -125,7 +134,12 @@ class ReportSigner:
         for epoch in set(next_epochs.values()):
             for set_id in (reporter_set_id - 1, reporter_set_id):
                 for promise in await self.store.promised(set_id, epoch):
-                    proposal = restore(set_id, epoch, promise.round, promise.content)
+                    proposal = restore(
+                        reporter_set_id=set_id,
+                        epoch=epoch,
+                        round_=promise.round,
+                        content=promise.content,
+                    )
                     await self.ingest.close([part.cluster_id for part in proposal.clusters], epoch)
 
     def _refuse_another(self, proposal: Proposal, promised: list[PromisedRoot]) -> None:

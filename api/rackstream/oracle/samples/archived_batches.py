@@ -60,7 +60,8 @@ class ArchivedBatches(BatchStore):
             found[file.shard] = StoredBatches([block, *stored.blocks], stored.packed)
 
         files = await self._files(cluster_id, from_ms, until_ms)
-        await map_concurrently(add, [it for it in files if it.shard in found], _PARALLEL_FILES)
+        wanted = [file for file in files if file.shard in found]
+        await map_concurrently(add, wanted, _PARALLEL_FILES)
         return found
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
@@ -82,7 +83,9 @@ class ArchivedBatches(BatchStore):
         last = epoch_at_ms(until_ms - 1)
         files = await self._history.archived(cluster_id, range(min(first, last), last + 1))
         kept_since = (await self._history.of(cluster_id)).deleted_until
-        if max(first, self._history.since_ms // EPOCH_MS) < min(kept_since, last + 1):
+        deletable_since = self._history.since_ms // EPOCH_MS
+        deleted_epochs = range(max(first, deletable_since), min(last + 1, kept_since))
+        if deleted_epochs:
             raise NotFound(
                 f"this reporter has deleted the samples of cluster {cluster_id} before epoch"
                 f" {kept_since}",

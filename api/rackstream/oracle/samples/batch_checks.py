@@ -55,18 +55,21 @@ class ChainChecks:
 
         Raises UnknownGpu, WrongAgent, InvalidInput, UnknownCluster or Unavailable.
         """
-        if (latest := max(batch.through_ms, batch.last_at_ms)) > _MAX_MS:
-            raise OutOfRange("the batch's latest time", latest, 0, _MAX_MS)
+        latest = max(batch.through_ms, batch.last_at_ms)
+        if latest > _MAX_MS:
+            raise OutOfRange("the batch's latest time", latest, minimum=0, maximum=_MAX_MS)
         if not batch.sample_count:
             return await self._check_agent(batch)
-        if (span_ms := batch.last_at_ms - batch.first_at_ms) > MAX_SPAN_MS:
+        span_ms = batch.last_at_ms - batch.first_at_ms
+        if span_ms > MAX_SPAN_MS:
             raise Oversized("milliseconds of samples", span_ms, MAX_SPAN_MS)
         for epoch, gpus in sorted(batch.gpus.items()):
             roster = await self._roster(batch.cluster_id, Epoch(epoch))
             own = roster.gpu_ids(batch.account)
             if foreign := set(gpus).difference(own):
                 gpu = min(foreign)
-                if (row := roster.find(gpu)) is None:
+                row = roster.find(gpu)
+                if row is None:
                     raise UnknownGpu(to_hex(gpu), batch.cluster_id)
                 raise WrongAgent(to_hex(gpu), batch.agent, to_address(row.agent))
         return len(own), len(roster)

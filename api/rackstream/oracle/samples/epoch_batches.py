@@ -24,7 +24,8 @@ class EpochBatches:
         self._clock = clock
         self._manifests = manifests
         self._store = store
-        self._agents: dict[ClusterId, tuple[Epoch, frozenset[bytes]]] = {}
+        self._agents: dict[ClusterId, frozenset[bytes]] = {}
+        self._cached_epoch: dict[ClusterId, Epoch] = {}
         # Listing a million GPUs' agents takes half a second, so concurrent callers share one
         # result.
         self._listing = asyncio.Lock()
@@ -33,11 +34,12 @@ class EpochBatches:
         """Whether a proposer can stop waiting for samples. It can once the deadline has passed. It
         can stop earlier if every agent with a GPU in service has declared the epoch complete, and
         none of these agents' batches is missing."""
-        return await self._is_over(clusters, epoch, epoch_window_ms(epoch)[0])
+        start_ms, _ = epoch_window_ms(epoch)
+        return await self._is_over(clusters, epoch, gapless_from_ms=start_ms)
 
     async def are_declared(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
         """Like `are_closed`, but allows missing batches, since other reporters may have them."""
-        return await self._is_over(clusters, epoch, None)
+        return await self._is_over(clusters, epoch, gapless_from_ms=None)
 
     async def undeclared(
         self, clusters: Collection[ClusterId], epoch: Epoch, gapless_from_ms: int | None = None
@@ -50,11 +52,13 @@ class EpochBatches:
         omitted batches.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
-        return {
-            cluster_id: agents
-            for cluster_id in sorted(clusters)
-            if (agents := await self._expected(cluster_id, epoch) - declared[cluster_id])
-        }
+        undeclared = {}
+        for cluster_id in sorted(clusters):
+            expected = await self._expected(cluster_id, epoch)
+            agents = expected - declared[cluster_id]
+            if agents:
+                undeclared[cluster_id] = agents
+        return undeclared
 
     def is_past_deadline(self, epoch: Epoch) -> bool:
         """Whether the deadline for agents to declare the epoch complete has passed."""
@@ -72,12 +76,12 @@ class EpochBatches:
         return not await self.undeclared(clusters, epoch, gapless_from_ms)
 
     async def _expected(self, cluster_id: ClusterId, epoch: Epoch) -> frozenset[bytes]:
-        known = self._agents.get(cluster_id)
-        if known is None or known[0] != epoch:
+        """Return the agents that have a GPU in service. One epoch per cluster is cached."""
+        if self._cached_epoch.get(cluster_id) != epoch:
             roster = await self._manifests.roster(cluster_id, epoch)
             async with self._listing:
-                known = self._agents.get(cluster_id)
-                if known is None or known[0] != epoch:
+                if self._cached_epoch.get(cluster_id) != epoch:
                     agents = await asyncio.to_thread(roster.agents, *epoch_window_ms(epoch))
-                    known = self._agents[cluster_id] = (epoch, agents)
-        return known[1]
+                    self._agents[cluster_id] = agents
+                    self._cached_epoch[cluster_id] = epoch
+        return self._agents[cluster_id]

@@ -62,6 +62,9 @@ _LOAD_RESERVE: Final = 30_000
 
 _MAX_GROUP: Final = 2_000
 
+# A later time could overflow the database's 64-bit integers.
+_MAX_QUERIED_MS: Final = 2**62
+
 # Under load, a pause puts more batches into each commit, which makes each batch cheaper.
 _BUSY_GROUP: Final = 16
 _PAUSE_SECONDS: Final = 0.05
@@ -164,9 +167,13 @@ class Ingest:
         for entry in entries:
             if isinstance(entry, _Entry):
                 self._enqueue(entry)
-        return [
-            await self._outcome(entry) if isinstance(entry, _Entry) else entry for entry in entries
-        ]
+        outcomes: list[Outcome] = []
+        for entry in entries:
+            if isinstance(entry, _Entry):
+                outcomes.append(await self._outcome(entry))
+            else:
+                outcomes.append(entry)
+        return outcomes
 
     async def _verify(self, bodies: Sequence[bytes]) -> list[Verified]:
         if sum(map(len, bodies)) <= _SMALL_BYTES:
@@ -205,6 +212,7 @@ class Ingest:
             self._committing = asyncio.create_task(self._commit_queue(), context=Context())
 
     async def _outcome(self, entry: _Entry) -> Outcome:
+        """Wait for a batch's result. Backdated becomes NotMeasuredYet for a cluster that is new."""
         outcome = await entry.outcome
         if not isinstance(outcome, Backdated):
             return outcome
@@ -229,13 +237,7 @@ class Ingest:
             except Exception as error:  # noqa: BLE001 - each waiting request gets it
                 outcomes = [error] * len(group)
             self._waiting -= Counter(entry.key for entry in group)
-            for entry, outcome in zip(group, outcomes, strict=True):
-                if entry.outcome.cancelled():
-                    continue
-                if isinstance(outcome, Outcome):
-                    entry.outcome.set_result(outcome)
-                else:
-                    entry.outcome.set_exception(outcome)
+            _deliver(group, outcomes)
             if any(isinstance(outcome, Accepted) and outcome.is_new for outcome in outcomes):
                 for listener in self._listeners:
                     listener()
@@ -244,17 +246,13 @@ class Ingest:
 
     async def _commit(self, group: Sequence[_Entry]) -> list[Outcome]:
         async with self.store.commit() as commit:
-            await commit.lock(
-                {entry.key for entry in group},
-                create={e.key for e in group if e.too_early is None and e.unregistered is None},
-            )
-            repeated = [
-                entry.batch
+            valid_agents = {
+                entry.key
                 for entry in group
-                if (agent := commit.agents.get(entry.key)) is not None
-                and agent.sequences.has(entry.batch.sequence) is not False
-                and entry.batch.last_at_ms < 2**62
-            ]
+                if entry.too_early is None and entry.unregistered is None
+            }
+            await commit.lock({entry.key for entry in group}, create=valid_agents)
+            repeated = _possibly_stored(group, commit)
             # The time of arrival of each stored batch, by agent, sequence number and id.
             stored: defaultdict[tuple[AgentKey, int], dict[Digest, int]] = defaultdict(dict)
             for signed, _, received_at_ms in await commit.with_same_sequence(repeated):
@@ -266,6 +264,8 @@ class Ingest:
             ]
 
     def _decide(self, commit: Commit, entry: _Entry, same_sequence: dict[Digest, int]) -> Outcome:
+        """Add a batch to the commit, unless it is a duplicate or is refused. `same_sequence` has
+        the arrival time, by id, of the agent's stored batches with this sequence number."""
         batch = entry.batch
         is_new = batch.id not in same_sequence
         if is_new:
@@ -287,14 +287,38 @@ class Ingest:
         return Accepted(batch, same_sequence[batch.id], is_new, entry.cluster_gpus)
 
     def _backdated(self, batch: PackedBatch, agent: AgentState) -> Backdated | None:
+        first_unsigned = 0 if agent.signed_epoch is None else agent.signed_epoch + 1
         open_from = max(
             self.watch.snapshot.next_epochs.get(batch.cluster_id, 0),
-            0 if agent.signed_epoch is None else agent.signed_epoch + 1,
+            first_unsigned,
             epoch_at_ms(agent.sequences.through_before(batch.sequence)),
         )
         if batch.sample_count and batch.last_at_ms < open_from * EPOCH_MS:
             return Backdated("atMs", batch.last_at_ms, open_from * EPOCH_MS)
         return None
+
+
+def _possibly_stored(group: Sequence[_Entry], commit: Commit) -> list[PackedBatch]:
+    """Select the batches whose sequence number is already used, or is too old to tell."""
+    batches = []
+    for entry in group:
+        agent = commit.agents.get(entry.key)
+        if agent is None or agent.sequences.has(entry.batch.sequence) is False:
+            continue
+        if entry.batch.last_at_ms < _MAX_QUERIED_MS:
+            batches.append(entry.batch)
+    return batches
+
+
+def _deliver(group: Sequence[_Entry], outcomes: Sequence[Outcome | Exception]) -> None:
+    """Pass each batch's outcome to its waiting request."""
+    for entry, outcome in zip(group, outcomes, strict=True):
+        if entry.outcome.cancelled():
+            continue
+        if isinstance(outcome, Outcome):
+            entry.outcome.set_result(outcome)
+        else:
+            entry.outcome.set_exception(outcome)
 
 
 def _count_load(batch: PackedBatch, agent: AgentState, gpus: int) -> Overloaded | None:

@@ -156,8 +156,9 @@ class ListedEvidence:
         missing = await self.store.missing(ids) if ids else []
         for peer in peers:
             limit = asyncio.Semaphore(_PARALLEL_DOWNLOADS)
-            got = await asyncio.gather(*(self._fetch_one(i, peer, limit) for i in missing))
-            missing = [batch_id for batch_id, done in zip(missing, got, strict=True) if not done]
+            downloads = (self._fetch_one(batch_id, peer, limit) for batch_id in missing)
+            results = zip(missing, await asyncio.gather(*downloads), strict=True)
+            missing = [batch_id for batch_id, is_fetched in results if not is_fetched]
         return missing
 
     async def _fetch_one(self, batch_id: Digest, peer: Peer, limit: asyncio.Semaphore) -> bool:
@@ -178,17 +179,19 @@ class ListedEvidence:
         self, cluster_id: ClusterId, epoch: Epoch, batch_ids: Collection[Digest]
     ) -> _Computed:
         gpus = len(await self.manifests.roster(cluster_id, epoch))
-        key = (cluster_id, epoch, frozenset(batch_ids), gpus)
+        unique_ids = frozenset(batch_ids)
+        key = (cluster_id, epoch, unique_ids, gpus)
         async with self._turns.setdefault(cluster_id, asyncio.Lock()):
             if key not in self._kept:
-                self._kept[key] = await self._compute(cluster_id, epoch, key[2])
+                self._kept[key] = await self._compute(cluster_id, epoch, unique_ids)
             self._kept.move_to_end(key)
-            while len(self._kept) > _MAX_KEPT or (
-                len(self._kept) > 1
-                and sum(len(kept.samples) for kept in self._kept.values()) > _MAX_KEPT_SAMPLES
-            ):
+            while len(self._kept) > 1 and self._is_cache_too_large():
                 self._kept.popitem(last=False)
             return self._kept[key]
+
+    def _is_cache_too_large(self) -> bool:
+        samples = sum(len(kept.samples) for kept in self._kept.values())
+        return len(self._kept) > _MAX_KEPT or samples > _MAX_KEPT_SAMPLES
 
     async def _compute(
         self, cluster_id: ClusterId, epoch: Epoch, batch_ids: Collection[Digest]
@@ -225,9 +228,12 @@ async def _batches_of(peer: Peer, clusters: Collection[ClusterId], epoch: Epoch)
 
 def _compute(rules: Rules, gpus: GpuSet, epoch: Epoch, packed: bytes, max_watts: int) -> _Computed:
     batches = (found.signed.batch for found in unpack_batches(packed))
+    own_batches = (batch for batch in batches if batch.cluster_id == gpus.cluster_id)
     samples = SampleSet(
-        (s for batch in batches if batch.cluster_id == gpus.cluster_id for s in batch.samples),
+        (sample for batch in own_batches for sample in batch.samples),
         *epoch_window_ms(epoch),
     )
-    figures = epoch_figures(gpus, epoch, samples.samples, max_watts, rules.measure_gpu)
+    figures = epoch_figures(
+        gpus, epoch, samples.samples, max_watts=max_watts, gpu_rule=rules.measure_gpu
+    )
     return _Computed(samples, ClusterReport(figures, samples.root))

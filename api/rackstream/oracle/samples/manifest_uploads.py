@@ -39,6 +39,7 @@ class Uploads:
         upload = self._uploads.setdefault(key, _Upload(now))
         upload.last_page_at = now
         upload.pages[page.node] = page.gpus
-        if len(upload.pages) < 2 ** len(page.proof):
+        pages_at_this_depth = 2 ** len(page.proof)
+        if len(upload.pages) < pages_at_this_depth:
             return None
         return list(self._uploads.pop(key).pages.values())

@@ -189,6 +189,10 @@ class Manifests:
                     found = await asyncio.to_thread(Difference.parse, body)
                     await self._apply(replace(found, cluster_id=cluster_id, base=base, root=root))
                     return
+        await self._download_pages(peer, cluster_id, root)
+
+    async def _download_pages(self, peer: Peer, cluster_id: ClusterId, root: Digest) -> None:
+        """Download a manifest page by page. Stop if it arrives from elsewhere meanwhile."""
         pages: list[GpuTable] = []
         count = 1
         while len(pages) < count:
@@ -286,7 +290,8 @@ class Manifests:
         roots = [await self.root_at(cluster_id, None)]
         scheduled = await self._watch.registry.scheduled_spec(cluster_id)
         if scheduled is not None:
-            roots.append(Digest(scheduled[0].gpu_set_root))
+            spec, _ = scheduled
+            roots.append(Digest(spec.gpu_set_root))
         next_epoch = self._watch.snapshot.next_epochs.get(cluster_id)
         if next_epoch is not None:
             # The next epoch to report may still need the set from before the last change.

@@ -13,7 +13,6 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from typing import Final
 
 from rackstream.clock import Clock
@@ -65,16 +64,19 @@ class Preparation:
         while True:
             await asyncio.sleep(_CLOSE_SECONDS)
             async for cluster_id, epoch, _ in self._clusters(_MIN_GPUS):
-                if (
-                    self._closed.get(cluster_id) != epoch
-                    and self.clock.now() >= epoch_end(epoch)
-                    and await self.epoch_batches.are_declared([cluster_id], epoch)
-                ):
-                    await self.evidence(epoch).compute([cluster_id], epoch, [])
-                    if not self.schedule.rules_at(epoch).is_sharded:
-                        shards = await self.closer.own(cluster_id, epoch)
-                        await self.closer.add_up(cluster_id, epoch, shards.values())
-                    self._closed[cluster_id] = epoch
+                is_done = self._closed.get(cluster_id) == epoch
+                if is_done or self.clock.now() < epoch_end(epoch):
+                    continue
+                if await self.epoch_batches.are_declared([cluster_id], epoch):
+                    await self._close_epoch(cluster_id, epoch)
+
+    async def _close_epoch(self, cluster_id: ClusterId, epoch: Epoch) -> None:
+        await self.evidence(epoch).compute([cluster_id], epoch, [])
+        if not self.schedule.rules_at(epoch).is_sharded:
+            # Without shards, `compute` does not store the sums for the time series.
+            shards = await self.closer.own(cluster_id, epoch)
+            await self.closer.add_up(cluster_id, epoch, shards.values())
+        self._closed[cluster_id] = epoch
 
     async def fold(self) -> None:
         while True:
@@ -83,17 +85,24 @@ class Preparation:
 
     async def fold_once(self) -> None:
         """Compress large clusters' batches into blocks, for all finished five-minute periods."""
-        if (first := self.schedule.first_sharded_epoch()) is None:
+        first = self.schedule.first_sharded_epoch()
+        if first is None:
             return
         since_ms = first * EPOCH_MS
         until_ms = (self.clock.now_ms() - _FOLD_AFTER_MS) // PERIOD_MS * PERIOD_MS
         async for cluster_id, _, gpus in self._clusters(LARGE_GPUS):
-            oldest = partial(self.store.oldest_unfolded, cluster_id, since_ms, until_ms)
-            while not self._is_due(cluster_id) and (period_ms := await oldest()) is not None:
+            while not self._is_due(cluster_id):
+                period_ms = await self.store.oldest_unfolded(cluster_id, since_ms, until_ms)
+                if period_ms is None:
+                    break
                 for shards in jobs_of(range(SHARDS), gpus):
                     if not self._is_due(cluster_id):
                         await self.store.fold(
-                            cluster_id, shards, period_ms, since_ms, self._to_blocks
+                            cluster_id,
+                            shards,
+                            period_ms,
+                            since_ms=since_ms,
+                            to_blocks=self._to_blocks,
                         )
 
     async def _to_blocks(self, packed: Sequence[bytes]) -> Sequence[Block]:

@@ -34,7 +34,8 @@ class ProofExchange:
         """
         named = await peer.proof_ids(cluster_id, epoch, shard, root)
         ids = set(split_roots(named))
-        for proof_id in sorted(ids - {proof.id for proof in await self.store.with_ids(ids)}):
+        stored = {proof.id for proof in await self.store.with_ids(ids)}
+        for proof_id in sorted(ids - stored):
             try:
                 found = await self._accept(await peer.proof(proof_id), peer)
             except RackstreamError as error:

@@ -49,15 +49,17 @@ class ShardSums(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """Cached state for computing one cluster's epoch. `own` has each shard's last result, and how
-    many samples and proofs the shard had then. If these counts change, the shard is recomputed."""
+    """Cached state for computing one cluster's epoch. `own` has each shard's last result.
+    `counts` has its numbers of samples and proofs at that time. If they change, it is recomputed.
+    """
 
     cluster_id: ClusterId
     epoch: Epoch
     gpus: Roster
     former_shards: Mapping[int, Sequence[int]] = field(default_factory=dict)
     knows_former: bool = False
-    own: dict[int, tuple[Sequence[int], ShardSums]] = field(default_factory=dict)
+    own: dict[int, ShardSums] = field(default_factory=dict)
+    counts: dict[int, Sequence[int]] = field(default_factory=dict)
     stored_sums: Sequence[Measured] = ()
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
@@ -94,13 +96,13 @@ class ShardCloser:
             proofs = await self.admissions.fingerprints(cluster_id, epoch)
             stale = {}
             for shard in hour.gpus.shards:
-                count = [counts.get(n, 0) for n in (shard, *hour.former_shards.get(shard, ()))]
-                count += proofs(shard)
-                if shard not in hour.own or hour.own[shard][0] != count:
-                    stale[shard] = count
-            for shard, sums in (await self._close(hour, dict.fromkeys(stale))).items():
-                hour.own[shard] = (stale[shard], sums)
-            return {shard: sums for shard, (_, sums) in sorted(hour.own.items())}
+                sources = (shard, *hour.former_shards.get(shard, ()))
+                shard_counts = [counts.get(source, 0) for source in sources] + proofs(shard)
+                if hour.counts.get(shard) != shard_counts:
+                    stale[shard] = shard_counts
+            hour.own.update(await self._close(hour, dict.fromkeys(stale)))
+            hour.counts.update(stale)
+            return dict(sorted(hour.own.items()))
 
     async def selected(
         self, cluster_id: ClusterId, epoch: Epoch, selections: Mapping[int, Selection]
@@ -139,54 +141,57 @@ class ShardCloser:
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, selection: Selection
     ) -> list[Sample]:
         """Load the samples of this agent's GPUs from the selected batches. Omit unproven GPUs."""
+        shard = agent[0]
         hour = await self._hour(cluster_id, epoch)
         async with self._serving:
-            (stored,) = await self._load(hour, [agent[0]])
-            gpu_ids = hour.gpus.shard(agent[0]).gpu_ids(agent)
+            (stored,) = await self._load(hour, [shard])
+            gpu_ids = hour.gpus.shard(shard).gpu_ids(agent)
             work = shard_jobs.selected_samples
             found = await self.workers.run(len(hour.gpus), work, stored, selection, gpu_ids)
-            admission = await self._admit(hour, agent[0], selection)
-        return [it for it in found if admission is None or it.gpu in admission.admitted]
+            admission = await self._admit(hour, shard, selection)
+        if admission is None:
+            return found
+        return [sample for sample in found if sample.gpu in admission.admitted]
 
     async def _admit(
         self, hour: _Hour, shard: int, selection: Selection | None
     ) -> Admission | None:
         return await self.admissions.admit_shard(
-            hour.cluster_id, hour.epoch, hour.gpus, shard, selection
+            hour.cluster_id, hour.epoch, hour.gpus, shard=shard, selection=selection
         )
 
     async def _close(
         self, hour: _Hour, selections: Mapping[int, Selection | None]
     ) -> dict[int, ShardSums]:
-        xids = self.schedule.rules_at(hour.epoch).draining_xids
-
-        async def close(shards: Sequence[int]) -> dict[int, ShardSums]:
-            admissions = [await self._admit(hour, shard, selections[shard]) for shard in shards]
-            found = await self._load(hour, shards, signed=False)
-            loaded = zip(shards, found, admissions, strict=True)
-            work = [
-                (hour.gpus.shard(shard), stored, selections[shard], it.admitted if it else None)
-                for shard, stored, it in loaded
-            ]
-            results = await self.workers.run_on_arrays(
-                shard_jobs.close_shards, work, hour.epoch, xids
-            )
-            closed = {
-                shard: replace(result, proof_ids=b"".join(sorted(it.proof_ids if it else ())))
-                for shard, result, it in zip(shards, results, admissions, strict=True)
-            }
-            await self.store.add(hour.cluster_id, hour.epoch, closed)
-            return {shard: ShardSums(it.root, it.periods) for shard, it in closed.items()}
-
+        """Compute and store the given shards. A selection of None means all stored batches."""
+        jobs = jobs_of(sorted(selections), len(hour.gpus))
+        close = partial(self._close_job, hour, selections)
         # Run more jobs than there are threads, so that loading and computing overlap.
-        done = await map_concurrently(
-            close, jobs_of(sorted(selections), len(hour.gpus)), PROCESSES + 1
-        )
+        done = await map_concurrently(close, jobs, PROCESSES + 1)
         return {shard: sums for job in done for shard, sums in job.items()}
+
+    async def _close_job(
+        self, hour: _Hour, selections: Mapping[int, Selection | None], shards: Sequence[int]
+    ) -> dict[int, ShardSums]:
+        admissions = [await self._admit(hour, shard, selections[shard]) for shard in shards]
+        batches = await self._load(hour, shards, signed=False)
+        work = []
+        for shard, stored, admission in zip(shards, batches, admissions, strict=True):
+            admitted = admission.admitted if admission else None
+            work.append((hour.gpus.shard(shard), stored, selections[shard], admitted))
+        xids = self.schedule.rules_at(hour.epoch).draining_xids
+        results = await self.workers.run_on_arrays(shard_jobs.close_shards, work, hour.epoch, xids)
+        closed = {}
+        for shard, result, admission in zip(shards, results, admissions, strict=True):
+            proof_ids = sorted(admission.proof_ids) if admission else []
+            closed[shard] = replace(result, proof_ids=b"".join(proof_ids))
+        await self.store.add(hour.cluster_id, hour.epoch, closed)
+        return {shard: ShardSums(result.root, result.periods) for shard, result in closed.items()}
 
     async def _load(
         self, hour: _Hour, shards: Sequence[int], *, signed: bool = True
     ) -> list[StoredBatches]:
+        """Load each shard's batches, plus the lookback from shards that its GPUs have left."""
         start_ms, end_ms = epoch_window_ms(hour.epoch)
         from_ms = start_ms - LOOKBACK_MS
         read = partial(self.batches.read_shards, hour.cluster_id, signed=signed)
@@ -216,6 +221,7 @@ class ShardCloser:
                 if earlier is not gpus:
                     hour.former_shards = await asyncio.to_thread(gpus.former_shards, earlier)
                 hour.knows_former = True
-        if len(self._hours) > _MAX_KEPT + len({cluster for cluster, _ in self._hours}):
+        clusters = {cluster for cluster, _ in self._hours}
+        if len(self._hours) > _MAX_KEPT + len(clusters):
             self._hours.popitem(last=False)
         return hour

@@ -83,13 +83,16 @@ class ShardedEvidence:
             return await self.closer.own(cluster_id, epoch)
 
         ordered = sorted(clusters)
-        own = dict(zip(ordered, await map_concurrently(close, ordered, PARALLEL), strict=True))
+        closed = await map_concurrently(close, ordered, PARALLEL)
+        own = dict(zip(ordered, closed, strict=True))
         listed = await asyncio.gather(*(_roots_of(peer, ordered, epoch) for peer in peers))
         for peer, theirs in zip(peers, listed, strict=True):
             for cluster_id in own.keys() & theirs.keys():
                 if differing := _differing(own[cluster_id], theirs[cluster_id]):
                     with suppress(ProposalRefused):
-                        await self._download(cluster_id, epoch, own[cluster_id], differing, [peer])
+                        await self._download(
+                            cluster_id, epoch, own=own[cluster_id], roots=differing, peers=[peer]
+                        )
                     own[cluster_id] = await close(cluster_id)
         return [await self._part(cluster_id, epoch, own[cluster_id]) for cluster_id in ordered]
 
@@ -99,15 +102,13 @@ class ShardedEvidence:
         """Compute the shard roots that a peer requests. Only clusters whose report for `epoch` is
         due are included, so that peers cannot trigger arbitrary work."""
         snapshot = self.watch.current()
-        if self.clock.now() < epoch_end(epoch) or any(
-            snapshot.next_epochs.get(cluster_id, epoch) < epoch for cluster_id in clusters
-        ):
+        is_behind = any(snapshot.next_epochs.get(cluster, epoch) < epoch for cluster in clusters)
+        if is_behind or self.clock.now() < epoch_end(epoch):
             snapshot = await self.watch.refresh()
         found = {}
         for cluster_id in sorted(clusters):
-            if snapshot.next_epochs.get(cluster_id) == epoch and self.clock.now() >= epoch_end(
-                epoch
-            ):
+            is_next = snapshot.next_epochs.get(cluster_id) == epoch
+            if is_next and self.clock.now() >= epoch_end(epoch):
                 with suppress(GpuSetUnknown):
                     found[cluster_id] = _listed_roots(await self.closer.own(cluster_id, epoch))
         return found
@@ -117,11 +118,13 @@ class ShardedEvidence:
         if self.epoch_batches.is_past_deadline(epoch):
             return
         clusters = [part.cluster_id for part in proposal.clusters]
-        for cluster_id, agents in (await self.epoch_batches.undeclared(clusters, epoch)).items():
+        undeclared = await self.epoch_batches.undeclared(clusters, epoch)
+        for cluster_id, agents in undeclared.items():
+            shards = sorted({agent[0] for agent in agents})
             for peer in peers:
                 # If no peer answers, the validator refuses the proposal with `not-closed`.
                 with suppress(Unavailable):
-                    for shard in sorted({agent[0] for agent in agents}):
+                    for shard in shards:
                         bodies = await peer.declarations(cluster_id, epoch, shard)
                         await self.ingest.accept_from_peer(bodies)
 
@@ -134,15 +137,20 @@ class ShardedEvidence:
                 return part.report
             shards = await self.closer.own(cluster_id, epoch)
             if differing := _differing(shards, dict(part.shard_roots)):
-                named = await self._download(cluster_id, epoch, shards, differing, peers)
+                named = await self._download(
+                    cluster_id, epoch, own=shards, roots=differing, peers=peers
+                )
                 before_ms = 0 if is_final else deadline_ms(epoch)
                 selections = {
-                    shard: replace(it, received_before_ms=before_ms) for shard, it in named.items()
+                    shard: replace(selection, received_before_ms=before_ms)
+                    for shard, selection in named.items()
                 }
                 shards |= await self.closer.selected(cluster_id, epoch, selections)
                 for shard, root in differing.items():
                     if shards[shard].root != root:
-                        await self._check_omitted(cluster_id, epoch, shard, shards[shard], named)
+                        await self._check_omitted(
+                            cluster_id, epoch, shard, computed=shards[shard], named=named
+                        )
             computed = await self._part(cluster_id, epoch, shards)
             if computed.report == part.report and computed.shard_roots != part.shard_roots:
                 raise ProposalRefused(
@@ -157,9 +165,10 @@ class ShardedEvidence:
             return None
         if await self.batches.is_removed(part.cluster_id, epoch):
             return None
+        # A batch that was stored without a sample root is always listed.
         used: set[Digest | None] = {None}
         for shard, _ in part.shard_roots:
-            used.update(split_roots(await self._stored("batch_roots", epoch, part, shard)))
+            used.update(split_roots(await self._stored("batch_roots", epoch, part, shard=shard)))
         start_ms, end_ms = epoch_window_ms(epoch)
         held = await self.batches.with_samples([part.cluster_id], start_ms - LOOKBACK_MS, end_ms)
         return sorted(batch.id for batch in held if batch.samples_root in used)
@@ -172,13 +181,14 @@ class ShardedEvidence:
             return GpuSamples((), lambda _: ())
         shard = gpu.agent[0]
         selection = Selection(
-            await self._stored("batch_roots", epoch, part, shard),
-            proof_ids=await self._stored("proof_ids", epoch, part, shard),
+            await self._stored("batch_roots", epoch, part, shard=shard),
+            proof_ids=await self._stored("proof_ids", epoch, part, shard=shard),
         )
-        node_roots = split_roots(await self._stored("node_roots", epoch, part, shard))
+        node_roots = split_roots(await self._stored("node_roots", epoch, part, shard=shard))
         found = await self.closer.samples(part.cluster_id, epoch, gpu.agent, selection)
-        node = set(roster.shard(shard).gpu_ids(gpu.agent))
-        counted = canonical_samples((s for s in found if s.gpu in node), *epoch_window_ms(epoch))
+        agent_gpus = set(roster.shard(shard).gpu_ids(gpu.agent))
+        agent_samples = (sample for sample in found if sample.gpu in agent_gpus)
+        counted = canonical_samples(agent_samples, *epoch_window_ms(epoch))
         tree = await asyncio.to_thread(NodeTree, counted)
         return GpuSamples(
             [sample for sample in counted if sample.gpu == gpu_id],
@@ -191,7 +201,7 @@ class ShardedEvidence:
         roster = await self.manifests.roster(part.cluster_id, epoch)
         found: dict[GpuId, int] = {}
         for shard, _ in part.shard_roots:
-            stored = await self._stored("available_ms", epoch, part, shard)
+            stored = await self._stored("available_ms", epoch, part, shard=shard)
             found |= _times_by_gpu(roster.shard(shard), stored, gpu_ids)
         return found
 
@@ -227,18 +237,22 @@ class ShardedEvidence:
             if not needs_proofs:
                 if root == ZERO_DIGEST:
                     return Selection(b"")
-                if (known := await self.store.part("batch_roots", *key)) is not None:
-                    return Selection(known, 0, await self.store.part("proof_ids", *key) or b"")
+                known = await self.store.part("batch_roots", *key)
+                if known is not None:
+                    known_proofs = await self.store.part("proof_ids", *key)
+                    return Selection(known, proof_ids=known_proofs or b"")
             try:
                 if not peers:
                     raise Unavailable("the URL of the proposer is unknown")
-                proof_ids = await self.proofs.download(*key, peers[0]) if needs_proofs else b""
-                named = b"" if root == ZERO_DIGEST else await peers[0].batch_roots(*key)
+                peer = peers[0]
+                proof_ids = await self.proofs.download(*key, peer) if needs_proofs else b""
+                named = b"" if root == ZERO_DIGEST else await peer.batch_roots(*key)
                 held = await self.store.part(
-                    "batch_roots", cluster_id, epoch, shard, own[shard].root
+                    "batch_roots", cluster_id, epoch, shard=shard, root=own[shard].root
                 )
-                missing = set(split_roots(named)).difference(split_roots(held or b""))
-                await self._fetch(cluster_id, epoch, shard, missing, peers[0])
+                await self._fetch(
+                    cluster_id, epoch, shard, missing=_roots_not_in(named, held), peer=peer
+                )
             except (Unavailable, InvalidInput) as error:
                 _log.warning(
                     "shard not fetched", cluster=cluster_id, shard=shard, error=error.message
@@ -252,9 +266,8 @@ class ShardedEvidence:
                 ) from error
             return Selection(named, proof_ids=proof_ids)
 
-        return dict(
-            zip(roots, await map_concurrently(download, roots, _PARALLEL_SHARDS), strict=True)
-        )
+        selections = await map_concurrently(download, roots, _PARALLEL_SHARDS)
+        return dict(zip(roots, selections, strict=True))
 
     async def _fetch(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, missing: set[Digest], peer: Peer
@@ -264,11 +277,17 @@ class ShardedEvidence:
             wanted = sorted(missing)[:MAX_BATCHES_ASKED]
             bodies = await peer.shard_batches(cluster_id, epoch, shard, wanted)
             outcomes = await self.ingest.accept_from_peer(bodies)
-            got = {it.batch.samples_root for it in outcomes if isinstance(it, Accepted)}
-            if got.isdisjoint(wanted):
-                errors = (it.message for it in outcomes if not isinstance(it, Accepted))
-                raise Unavailable(next(errors, f"{len(missing)} batches were not delivered"))
-            missing -= got
+            delivered = set()
+            errors = []
+            for outcome in outcomes:
+                if isinstance(outcome, Accepted):
+                    delivered.add(outcome.batch.samples_root)
+                else:
+                    errors.append(outcome.message)
+            if delivered.isdisjoint(wanted):
+                reason = errors[0] if errors else f"{len(missing)} batches were not delivered"
+                raise Unavailable(reason)
+            missing -= delivered
 
     async def _check_omitted(
         self,
@@ -278,13 +297,15 @@ class ShardedEvidence:
         computed: ShardSums,
         named: Mapping[int, Selection],
     ) -> None:
+        """Refuse a proposal that lacks a proof or batch which this reporter used for the shard."""
         kinds: Sequence[tuple[Part, bytes, str, str]] = (
             ("proof_ids", named[shard].proof_ids, "proofs", "id"),
             ("batch_roots", named[shard].roots, "batches", "samples' root"),
         )
         for part, listed, what, name in kinds:
-            used = await self.store.part(part, cluster_id, epoch, shard, computed.root)
-            if omitted := sorted(set(split_roots(used or b"")).difference(split_roots(listed))):
+            used = await self.store.part(part, cluster_id, epoch, shard=shard, root=computed.root)
+            omitted = sorted(_roots_not_in(used, listed))
+            if omitted:
                 raise ProposalRefused(
                     "omitted",
                     f"cluster {cluster_id}: {len(omitted)} {what} of shard {shard} are missing from"
@@ -294,13 +315,18 @@ class ShardedEvidence:
 
     async def _stored(self, name: Part, epoch: Epoch, part: ClusterProposal, shard: int) -> bytes:
         root = dict(part.shard_roots)[shard]
-        found = await self.store.part(name, part.cluster_id, epoch, shard, root)
+        found = await self.store.part(name, part.cluster_id, epoch, shard=shard, root=root)
         if found is None:
             raise NotFound(
                 f"shard {shard} of cluster {part.cluster_id} in epoch {epoch} is not stored here",
                 value=to_hex(root),
             )
         return found
+
+
+def _roots_not_in(roots: bytes | None, others: bytes | None) -> set[Digest]:
+    """Subtract one list of concatenated 32-byte values from another. None is an empty list."""
+    return set(split_roots(roots or b"")).difference(split_roots(others or b""))
 
 
 def _listed_roots(shards: Mapping[int, ShardSums]) -> dict[int, Digest]:
