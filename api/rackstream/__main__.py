@@ -14,9 +14,12 @@ def main(arguments: Sequence[str] | None = None) -> int | str | None:
     if arguments is None:
         # With the default threshold, garbage collection takes a fifth of a short command's time.
         gc.set_threshold(20_000)
-    words = list(sys.argv[1:] if arguments is None else arguments)
+        arguments = sys.argv[1:]
+    words = list(arguments)
+    if words == ["help"]:
+        words = ["--help"]
     try:
-        rackstream.main(["--help"] if words == ["help"] else words, "rackstream")
+        rackstream.main(words, "rackstream")
     except SystemExit as ended:
         return ended.code
 

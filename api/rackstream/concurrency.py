@@ -43,8 +43,10 @@ async def map_concurrently(
             if errors:
                 return
 
+    if isinstance(items, Sized):
+        limit = min(limit, len(items))
     async with asyncio.TaskGroup() as workers:
-        for _ in range(min(limit, len(items)) if isinstance(items, Sized) else limit):
+        for _ in range(limit):
             workers.create_task(worker())
     if errors:
         raise errors[min(errors)]

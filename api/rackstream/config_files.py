@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from difflib import get_close_matches
 from io import BufferedReader
-from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar
 
@@ -104,7 +103,13 @@ def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
 
 def read_json(path: Path, max_bytes: int = MAX_BYTES, on_mistake: OnMistake = refuse) -> Any:
     """Parse a JSON file. Raises InvalidInput."""
-    return _parse(path, read_text(path, max_bytes), "JSON", float, on_mistake)
+    return _parse(
+        path,
+        text=read_text(path, max_bytes),
+        syntax="JSON",
+        parse_float=float,
+        on_mistake=on_mistake,
+    )
 
 
 def read_table(
@@ -113,7 +118,8 @@ def read_table(
     """Parse a JSON or TOML file into a dictionary. Raises InvalidInput."""
     text = read_text(path, max_bytes)
     is_json = text.lstrip().startswith("{") or path.suffix.lower() == ".json"
-    table = _parse(path, text, "JSON" if is_json else "TOML", parse_float, refuse)
+    syntax = "JSON" if is_json else "TOML"
+    table = _parse(path, text, syntax, parse_float=parse_float, on_mistake=refuse)
     if not isinstance(table, dict):
         raise _malformed(path, "a JSON object")
     return table
@@ -133,11 +139,10 @@ def check_keys(
     for key in keys:
         if key not in known:
             similar = get_close_matches(key[:100].lower(), by_lower_case, n=1)
-            advice = (
-                f"did you mean {by_lower_case[similar[0]]!r}?"
-                if similar
-                else f"the keys are {', '.join(sorted(known))}"
-            )
+            if similar:
+                advice = f"did you mean {by_lower_case[similar[0]]!r}?"
+            else:
+                advice = f"the keys are {', '.join(sorted(known))}"
             on_mistake(InvalidInput(f"unknown key {key[:100]!r} in {where}: {advice}", value=key))
 
 
@@ -201,8 +206,15 @@ def _is_too_deep(structure: str) -> bool:
     Ethereum libraries raise Python's recursion limit, so deep JSON can overflow the stack. In TOML,
     a long dotted key is the risk: `tomllib` needs memory quadratic in its length.
     """
-    depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
-    return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
+    depth = 0
+    for bracket in re.finditer(r"[][{}]", structure):
+        if bracket.group() in "[{":
+            depth += 1
+        else:
+            depth -= 1
+        if depth > MAX_DEPTH:
+            return True
+    return _DEEP_KEY.search(structure) is not None
 
 
 def _check_values(path: Path, value: object, depth: int) -> None:
@@ -212,7 +224,8 @@ def _check_values(path: Path, value: object, depth: int) -> None:
     if isinstance(value, dict | list):
         if depth == MAX_DEPTH:
             raise _malformed(path, _SHALLOW)
-        for child in (*value, *value.values()) if isinstance(value, dict) else value:
+        children = [*value.keys(), *value.values()] if isinstance(value, dict) else value
+        for child in children:
             _check_values(path, child, depth + 1)
 
 

@@ -73,15 +73,14 @@ def parse_database_url(text: str) -> str:
     try:
         _ = urlsplit(text).port
     except ValueError:
-        raise ValueError(
-            _UNESCAPED
-            if is_password_cut
-            else "the port of a database must be a number from 0 to 65,535"
-        ) from None
+        if is_password_cut:
+            raise ValueError(_UNESCAPED) from None
+        raise ValueError("the port of a database must be a number from 0 to 65,535") from None
     if scheme == _SQLALCHEMY:
         return text
     parameters = urlencode(list(_parameters(query, is_password_cut)), quote_via=quote)
-    return f"{_SQLALCHEMY}://{address}" + (f"?{parameters}" if parameters else "")
+    url = f"{_SQLALCHEMY}://{address}"
+    return f"{url}?{parameters}" if parameters else url
 
 
 def _parameters(query: str, is_password_cut: bool) -> Iterator[tuple[str, str]]:

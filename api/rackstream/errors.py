@@ -349,7 +349,9 @@ class DeploymentMissing(ConfigurationError):
 
     def __init__(self, chain_id: int, what: str, advice: str | None = None) -> None:
         message = f"not deployed on chain {chain_id}: {what}"
-        super().__init__(message if advice is None else f"{message}. {advice}", value=what)
+        if advice is not None:
+            message += f". {advice}"
+        super().__init__(message, value=what)
 
 
 class DeploymentMalformed(ConfigurationError):
@@ -492,9 +494,10 @@ class StoreUnavailable(Unavailable):
     code = "store-unavailable"
 
     def __init__(self, reason: str) -> None:
-        shown = re.sub(
-            r'(server at )?"[^"]*"', lambda quoted: quoted[0] if quoted[1] else "…", reason
-        )
+        def hide_unless_host(quoted: re.Match[str]) -> str:
+            return quoted.group() if quoted["server"] else "…"
+
+        shown = re.sub(r'(?P<server>server at )?"[^"]*"', hide_unless_host, reason)
         super().__init__(f"the database cannot be reached: {shown}")
 
 
@@ -553,9 +556,9 @@ class NoStatement(Unavailable):
     code = "no-statement"
 
     def __init__(self, lease_id: int, quorum: int, answers: Sequence[str]) -> None:
+        details = "; ".join(answers) or "no reporter's URL is known"
         super().__init__(
-            f"lease {lease_id} needs the same statement from {quorum} reporters: "
-            + ("; ".join(answers) or "no reporter's URL is known"),
+            f"lease {lease_id} needs the same statement from {quorum} reporters: {details}",
             value=lease_id,
             limit=quorum,
         )

@@ -43,7 +43,9 @@ def dollars(usd6: int, *, decimals: int = 2) -> str:
     step = 10 ** (6 - decimals)
     sign = "-" if usd6 <= -step else ""
     whole, part = divmod(abs(usd6) // step, 10**decimals)
-    return f"{sign}${whole:,}.{part:0{decimals}d}" if decimals else f"{sign}${whole:,}"
+    if not decimals:
+        return f"{sign}${whole:,}"
+    return f"{sign}${whole:,}.{part:0{decimals}d}"
 
 
 def nearest_cent(usd6: int) -> int:
@@ -54,7 +56,8 @@ def nearest_cent(usd6: int) -> int:
 
 def at_least(usd6: int) -> str:
     """Format a minimum, rounded up to a cent, so that the amount shown is enough."""
-    return dollars(usd6 + -usd6 % CENT)
+    to_next_cent = -usd6 % CENT
+    return dollars(usd6 + to_next_cent)
 
 
 def cents(usd6: int) -> str:
@@ -68,8 +71,7 @@ def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
 
     Each result differs from its exact amount by less than a cent.
     """
-    cent = UNIT // 100
-    sums = [total // cent * cent for total in accumulate(amounts_usd6, initial=0)]
+    sums = [total // CENT * CENT for total in accumulate(amounts_usd6, initial=0)]
     return [after - before for before, after in pairwise(sums)]
 
 
@@ -96,7 +98,9 @@ def units(amount: int) -> str:
 def shares(amount: int) -> str:
     """Format a number of shares without trailing zeros."""
     whole, part = divmod(amount, UNIT)
-    return f"{whole:,}" + (f".{part:06d}".rstrip("0") if part else "")
+    if not part:
+        return f"{whole:,}"
+    return f"{whole:,}.{part:06d}".rstrip("0")
 
 
 def percent(part: int, whole: int, *, decimals: int = 2) -> str:
@@ -111,7 +115,9 @@ def percent(part: int, whole: int, *, decimals: int = 2) -> str:
 def yearly(bps: int) -> str:
     """Format a yield or return as a percentage with one decimal, rounded down."""
     tenths = bps // 10
-    return f"{'−' if tenths < 0 else ''}{abs(tenths) // 10:,}.{abs(tenths) % 10}%"
+    sign = "−" if tenths < 0 else ""
+    whole, decimal = divmod(abs(tenths), 10)
+    return f"{sign}{whole:,}.{decimal}%"
 
 
 def coins(wei: int) -> str:
@@ -129,7 +135,8 @@ def duration(seconds: int) -> str:
 
 def counted(number: int, noun: str) -> str:
     """Format a number with its noun in the singular or plural, as in "1 day" or "2 days"."""
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+    ending = "" if number == 1 else "s"
+    return f"{number:,} {noun}{ending}"
 
 
 def is_formula(text: str) -> bool:

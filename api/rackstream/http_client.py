@@ -207,6 +207,7 @@ class _Connection(asyncio.Protocol):
             return
         has_length = response.header(b"content-length") or response.header(b"transfer-encoding")
         if response.status and not has_length and exc is None:
+            # A body without a stated length ends when the server closes the connection.
             response._is_complete = True
             response._wake()
         else:
@@ -255,12 +256,14 @@ class Origin:
             self._next_hop = _Hop.of(proxy or parts)
         except ValueError:
             raise NotConnected from None
-        self.prefix = _target(parts.path + (f"?{parts.query}" if parts.query else ""))
+        query = f"?{parts.query}" if parts.query else ""
+        self.prefix = _target(parts.path + query)
         self.headers = {b"host": authority, b"accept-encoding": b"identity"}
         """The request headers that are derived from the URL."""
         self.headers |= login_header(b"authorization", parts)
-        self._tunnel_through = proxy if upgrades or self._server.is_tls else None
-        if proxy is not None and self._tunnel_through is None:
+        needs_tunnel = upgrades or self._server.is_tls
+        self._tunnel_through = proxy if needs_tunnel else None
+        if proxy is not None and not needs_tunnel:
             self.prefix = b"http://" + authority + self.prefix
             self.headers |= login_header(b"proxy-authorization", proxy)
         self.connect_seconds = connect_seconds
@@ -289,13 +292,15 @@ class Origin:
     ) -> asyncio.Transport:
         """Ask the proxy to connect `protocol` to the server (RFC 9110, 9.3.6)."""
         host, port, is_tls = self._server
-        target = f"{f'[{host}]' if ':' in host else host}:{port}".encode()
+        url_host = f"[{host}]" if ":" in host else host
+        target = f"{url_host}:{port}".encode()
         headers = {b"host": target} | login_header(b"proxy-authorization", proxy)
         lines = b"\r\n".join(map(b": ".join, headers.items()))
         transport, tunnel = await self._next_hop.open(sock, _Tunnel)
         try:
             transport.write(b"CONNECT %b HTTP/1.1\r\n%b\r\n\r\n" % (target, lines))
-            if (status := await tunnel.status) != "200":
+            status = await tunnel.status
+            if status != "200":
                 raise OSError(errno.ECONNREFUSED, f"the proxy answered with status {status!r}")
             if is_tls:
                 secured = await asyncio.get_running_loop().start_tls(
@@ -321,16 +326,17 @@ class _Hop(NamedTuple):
     def of(cls, url: SplitResult) -> Self:
         is_tls = url.scheme == "https"
         host = (url.hostname or "").encode("idna").decode()
-        return cls(host, url.port or (443 if is_tls else 80), is_tls)
+        default_port = 443 if is_tls else 80
+        return cls(host, url.port or default_port, is_tls)
 
     async def open(
         self, sock: socket.socket, create: Callable[[], _P]
     ) -> tuple[asyncio.Transport, _P]:
-        return await asyncio.get_running_loop().create_connection(
-            create,
-            sock=sock,
-            ssl=_tls() if self.is_tls else None,
-            server_hostname=self.host.rstrip(".") if self.is_tls else None,
+        loop = asyncio.get_running_loop()
+        if not self.is_tls:
+            return await loop.create_connection(create, sock=sock)
+        return await loop.create_connection(
+            create, sock=sock, ssl=_tls(), server_hostname=self.host.rstrip(".")
         )
 
 
@@ -354,7 +360,8 @@ class ConnectionPool:
         """Send a request, adding the cookies and Content-Length, and wait for the response's
         headers. Raises ConnectionError."""
         if self._cookies:
-            headers = [*headers, (b"cookie", b"; ".join(map(b"=".join, self._cookies.items())))]
+            cookies = b"; ".join(name + b"=" + value for name, value in self._cookies.items())
+            headers = [*headers, (b"cookie", cookies)]
         connection = self._reuse() or await self.origin.connect(lambda: _Connection(self))
         response = connection.send(
             b"%b %b%b HTTP/1.1\r\n%b\r\ncontent-length: %d\r\n\r\n%b"
@@ -384,7 +391,8 @@ class ConnectionPool:
             connection.fail(ServerDisconnected())
 
     def _keep_cookie(self, header: bytes) -> None:
-        name, _, value = header.partition(b";")[0].strip().partition(b"=")
+        cookie, _, _ = header.partition(b";")
+        name, _, value = cookie.strip().partition(b"=")
         self._cookies.pop(name, None)
         if value and len(self._cookies) < _MAX_COOKIES:
             self._cookies[name] = value
@@ -401,8 +409,10 @@ class ConnectionPool:
 
 def login_header(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
     """Build a Basic authentication header from a URL's user and password; empty without them."""
+    if url.username is None:
+        return {}
     secret = unquote_to_bytes(f"{url.username}:{url.password or ''}")
-    return {} if url.username is None else {header: b"Basic " + base64.b64encode(secret)}
+    return {header: b"Basic " + base64.b64encode(secret)}
 
 
 @lru_cache(maxsize=256)

@@ -71,12 +71,16 @@ def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
     """Derive the private key and chain code at a derivation path (BIP-39, BIP-32). eth_account
     could do this, but importing it would take longer than setting up the whole chain."""
     if not path:
-        seed = pbkdf2_hmac("sha512", TEST_MNEMONIC.encode(), b"mnemonic", 2_048)
+        seed = pbkdf2_hmac("sha512", TEST_MNEMONIC.encode(), salt=b"mnemonic", iterations=2_048)
         digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
         return PrivateKey(digest[:32]), digest[32:]
-    key, code = _node(path[:-1])
-    parent = b"\0" + key.secret if path[-1] >= _HARDENED else key.public_key.format()
-    digest = hmac.digest(code, parent + path[-1].to_bytes(4), "sha512")
+    key, chain_code = _node(path[:-1])
+    index = path[-1]
+    if index >= _HARDENED:
+        parent = b"\0" + key.secret
+    else:
+        parent = key.public_key.format()
+    digest = hmac.digest(chain_code, parent + index.to_bytes(4), "sha512")
     return key.add(digest[:32]), digest[32:]
 
 

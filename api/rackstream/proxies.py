@@ -17,9 +17,12 @@ def proxy_for(url: SplitResult) -> SplitResult | None:
     """Choose a URL's proxy according to `https_proxy`, `http_proxy`, `all_proxy` and `no_proxy`."""
     proxies = getproxies()
     proxy = proxies.get(url.scheme) or proxies.get("all")
-    if not proxy or url.hostname in _LOOPBACK or proxy_bypass(url.netloc.rpartition("@")[2]):
+    _, _, host_and_port = url.netloc.rpartition("@")
+    if not proxy or url.hostname in _LOOPBACK or proxy_bypass(host_and_port):
         return None
-    return urlsplit(proxy if "://" in proxy else f"http://{proxy}")
+    if "://" not in proxy:
+        proxy = f"http://{proxy}"
+    return urlsplit(proxy)
 
 
 def proxy_url_for(url: str) -> str | None:
@@ -34,13 +37,13 @@ def require_http_proxies() -> None:
     if proxies.get("no") == "*":
         return
     if proxies.keys() >= {"http", "https", "all"}:
-        # No connection uses it, but httpx would fail on its kind.
+        # No connection uses `all_proxy` then, but httpx would still fail if it named a SOCKS proxy.
         for name in [name for name in os.environ if name.lower() == "all_proxy"]:
             del os.environ[name]
         del proxies["all"]
     for name in ("https", "http", "all"):
-        kind, is_named, _ = proxies.get(name, "").lower().partition("://")
-        if is_named and kind not in ("http", "https"):
+        kind, separator, _ = proxies.get(name, "").lower().partition("://")
+        if separator and kind not in ("http", "https"):
             raise ConfigurationError(
                 f"{name}_proxy names a {kind} proxy, but only HTTP and HTTPS proxies work. Set"
                 " https_proxy and http_proxy to one of those, or no_proxy to * for none",
@@ -51,10 +54,11 @@ def require_http_proxies() -> None:
 def share_authorities() -> None:
     """Make all libraries trust the same certificate authorities: those in SSL_CERT_FILE, or else
     the system's. Each library reads its own environment variable, so set each one that is unset."""
-    names = "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE"
-    system = None if os.environ.get("SSL_CERT_DIR") else ssl.get_default_verify_paths().cafile
-    if file := next(filter(None, map(os.environ.get, names[:2])), system):
-        for name in names:
+    file = os.environ.get("SSL_CERT_FILE") or os.environ.get("REQUESTS_CA_BUNDLE")
+    if not file and not os.environ.get("SSL_CERT_DIR"):
+        file = ssl.get_default_verify_paths().cafile
+    if file:
+        for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE"):
             os.environ[name] = os.environ.get(name) or file
 
 
@@ -69,5 +73,6 @@ def exempt_loopback() -> None:
     hosts = [host.strip() for host in listed.split(",") if host.strip()]
     if "*" in hosts:
         return
-    exempt = ",".join([*hosts, *(host for host in _LOOPBACK if host not in hosts)])
+    missing = [host for host in _LOOPBACK if host not in hosts]
+    exempt = ",".join(hosts + missing)
     os.environ["no_proxy"] = os.environ["NO_PROXY"] = exempt

@@ -34,9 +34,15 @@ def _without_secrets(url: re.Match[str]) -> str:
     rest = url[1]
     authority = re.split(r"[/?#]", rest, maxsplit=1)[0]
     # A later @ may end a password that contains a slash. Then the host cannot be determined.
-    is_known = "@" in authority or "@" not in rest
-    host = _HOST.fullmatch(authority.rpartition("@")[2]) if is_known else None
-    if host is None:
+    if "@" in rest and "@" not in authority:
         return "://…"
-    closing = host[2] or rest[len(rest.rstrip("'),.;:")) :]
-    return f"://{host[1]}{closing}"
+    _, _, after_login = authority.rpartition("@")
+    match = _HOST.fullmatch(after_login)
+    if match is None:
+        return "://…"
+    # Keep trailing punctuation, which belongs to the text around the URL.
+    host, punctuation = match.groups()
+    if not punctuation:
+        url_length = len(rest.rstrip("'),.;:"))
+        punctuation = rest[url_length:]
+    return f"://{host}{punctuation}"

@@ -52,7 +52,10 @@ class Model(BaseModel):
 
 def _attribute(records: Sequence[object], name: str) -> object:
     *earlier, last = records
-    return getattr(next((record for record in earlier if hasattr(record, name)), last), name)
+    for record in earlier:
+        if hasattr(record, name):
+            return getattr(record, name)
+    return getattr(last, name)
 
 
 def _is_text(annotation: object) -> bool:

@@ -79,12 +79,21 @@ def variables(settings: type[ServiceEnvironment]) -> Iterator[Variable]:
     for field in sorted(settings.model_fields.values(), key=lambda field: not field.is_required()):
         assert isinstance(field.validation_alias, AliasChoices)
         names = list(map(str, field.validation_alias.choices))
-        yield Variable(names, field.is_required(), _default(field), field.description or "")
+        yield Variable(
+            names=names,
+            is_required=field.is_required(),
+            default=_default(field),
+            meaning=field.description or "",
+        )
 
 
 def _help_lines(settings: type[ServiceEnvironment]) -> Iterator[str]:
     for names, is_required, default, meaning in variables(settings):
-        note = " (required)" if is_required else default and f" (default: {default})"
+        note = ""
+        if is_required:
+            note = " (required)"
+        elif default:
+            note = f" (default: {default})"
         yield f"  {' or '.join(names)}{note}"
         yield fill(meaning, _WIDTH, initial_indent=_INDENT, subsequent_indent=_INDENT)
 
@@ -93,7 +102,10 @@ def _default(field: FieldInfo) -> str:
     value = field.get_default(call_default_factory=True)
     if field.is_required() or value is None or value in ((), {}):
         return ""
-    text = value.value if isinstance(value, Enum) else value
-    if isinstance(text, tuple):
-        text = ",".join(map(str, text))
-    return str(text).lower() if isinstance(text, bool) else str(text)
+    if isinstance(value, Enum):
+        value = value.value
+    if isinstance(value, tuple):
+        return ",".join(map(str, value))
+    if isinstance(value, bool):
+        return str(value).lower()
+    return str(value)

@@ -23,11 +23,13 @@ def full_version() -> str:
     folder = Path(__file__).parent
     for installed in distributions(name="rackstream", path=[str(folder.parent)]):
         return installed.version
-    commit = _checked_out_commit(folder) if _ARCHIVED_COMMIT.startswith("$") else _ARCHIVED_COMMIT
+    is_archive = not _ARCHIVED_COMMIT.startswith("$")
+    commit = _ARCHIVED_COMMIT if is_archive else _checked_out_commit(folder)
     if not commit:
         return f"{VERSION}+unknown"
     seconds, digest = commit.split()
-    return f"{VERSION}+{time.strftime('%Y%m%d%H%M%S', time.gmtime(int(seconds)))}.g{digest[:12]}"
+    committed_at = time.strftime("%Y%m%d%H%M%S", time.gmtime(int(seconds)))
+    return f"{VERSION}+{committed_at}.g{digest[:12]}"
 
 
 def _checked_out_commit(folder: Path) -> str | None:
