@@ -42,6 +42,7 @@ from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint, Infer
 from rackstream.gateway.inference.streamed_answer import StreamedAnswer
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.server import disconnected
+from rackstream.store.journal import StoredReceipt
 from rackstream.types import ClusterId, Digest
 
 _log = structlog.get_logger(__name__)
@@ -70,17 +71,18 @@ async def answer(request: Request, gateway: Gateway, endpoint: Endpoint) -> Resp
     """Answer a request. Raises an error if parsing, payment or serving fails."""
     started = time.perf_counter()
     body = await read_body(request, MAX_BODY_BYTES)
-    body = body or question_of_directory(request.headers, endpoint, gateway.fleet.models)
+    if not body:
+        body = question_of_directory(request.headers, endpoint, gateway.fleet.models)
     inference_request = InferenceRequest.parse(endpoint, body)
     request_hash = Digest(hashlib.sha256(body).digest())
     name = gateway.payment_methods.request_name(request.headers, request_hash)
     if name is None:
-        return await _serve(request, gateway, inference_request, started, None)
+        return await _serve(request, gateway, inference_request, started=started, claim=None)
     claim = await gateway.recent_answers.claim(name, request_hash)
     try:
         if claim.answer is not None:
-            return _again(claim)
-        return await _serve(request, gateway, inference_request, started, claim)
+            return _replay(claim)
+        return await _serve(request, gateway, inference_request, started=started, claim=claim)
     except BaseException:
         claim.fail()
         raise
@@ -97,7 +99,8 @@ def regions_of(headers: Mapping[str, str]) -> list[str]:
     return [region.strip() for region in regions if region.strip()]
 
 
-def _again(claim: Claim) -> Response:
+def _replay(claim: Claim) -> Response:
+    """Respond to a retry with the cached answer to its first attempt."""
     earlier = claim.answer
     assert earlier is not None
     claim.release()
@@ -120,7 +123,9 @@ async def _serve(
     inference_request = await gateway.serving.count_input(inference_request, choices)
     costs = gateway.serving.costs(inference_request, choices)
     try:
-        payment = await _payment(request, gateway, costs, claim, inference_request)
+        payment = await _payment(
+            request, gateway, costs, claim=claim, is_stream=inference_request.is_stream
+        )
     except PaymentRefused as refusal:
         gateway.metrics.refused(refusal.reason)
         raise
@@ -145,7 +150,7 @@ async def _serve(
         answer_format = inference_request.answer_format(payment.receipt_id(), gateway.now())
         seconds = started + MAX_ANSWER_SECONDS - time.perf_counter()
         headers = _headers(inference_request, payment, None)
-        return _PaidStream(begun, answer_format, headers, claim, seconds)
+        return _PaidStream(begun, answer_format, headers, claim=claim, seconds=seconds)
     except BaseException:
         await _close(begun)
         raise
@@ -166,7 +171,7 @@ async def _payment(
     gateway: Gateway,
     costs: Mapping[ClusterId, Cost],
     claim: Claim | None,
-    inference_request: InferenceRequest,
+    is_stream: bool,
 ) -> RequestPayment:
     """Accept the request's payment, or reuse an earlier charge.
 
@@ -178,11 +183,7 @@ async def _payment(
         stored = await gateway.journal_store.receipt(claim.name.receipt_id)
         if stored is None:
             receipt_id = claim.name.receipt_id
-        elif not (
-            (inference_request.is_stream and stored.is_cut_off is not False)
-            or stored.is_open
-            or claim.is_served_before
-        ):
+        elif _may_pay_for_retry(stored, claim, is_stream=is_stream):
             receipt = receipt_of(stored)
             cost = costs.get(receipt.cluster_id)
             is_recent = receipt.served_at > gateway.now() - KEPT_SECONDS
@@ -200,6 +201,12 @@ async def _payment(
     if claim is not None and receipt_id is not None:
         claim.serve()
     return payment
+
+
+def _may_pay_for_retry(stored: StoredReceipt, claim: Claim, *, is_stream: bool) -> bool:
+    """Whether the receipt is for a complete answer that this process has not served."""
+    may_be_cut_off = is_stream and stored.is_cut_off is not False
+    return not (may_be_cut_off or stored.is_open or claim.is_served_before)
 
 
 def _headers(
@@ -263,8 +270,7 @@ class _PaidStream(StreamingResponse):
             # The headers are sent already, so the response can only be cut off.
             _log.warning("stream exceeded the time limit", seconds=MAX_ANSWER_SECONDS)
         finally:
-            # In a separate task, because this one is being cancelled if the client has
-            # disconnected.
+            # Close in a separate task, because a client that disconnects cancels this one.
             await asyncio.shield(asyncio.ensure_future(self._close()))
 
     async def _close(self) -> None:

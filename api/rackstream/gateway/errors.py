@@ -29,7 +29,9 @@ class UnknownModel(NotFound):
     def __init__(self, model: str, known: Sequence[str] = ()) -> None:
         message = f"no cluster here serves {model!r}"
         if known:
-            shown = [*known[:_MAX_MODELS_SHOWN], *("…" for _ in known[_MAX_MODELS_SHOWN:][:1])]
+            shown = list(known[:_MAX_MODELS_SHOWN])
+            if len(known) > _MAX_MODELS_SHOWN:
+                shown.append("…")
             message += f"; available are {', '.join(shown)}"
         super().__init__(message, value=model)
 

@@ -51,7 +51,7 @@ from rackstream.gateway.inference.upstream import ServerState, Upstreams
 from rackstream.gateway.metrics import Metrics
 from rackstream.gateway.payment_methods import PaymentMethods, Terms
 from rackstream.gateway.vouchers.accounts import Accounts
-from rackstream.gateway.vouchers.collector import Collector
+from rackstream.gateway.vouchers.collector import Collector, Debtors
 from rackstream.gateway.vouchers.locks import ChannelLocks
 from rackstream.gateway.x402.batch_settler import BatchSettler
 from rackstream.gateway.x402.exact_scheme import ExactScheme
@@ -251,10 +251,11 @@ class Gateway:
             sender=self._runtime.sender,
             gateway=self.address,
         )
+        debtors: Debtors = self._reports if self._is_shared else self.accounts
         self._collector = Collector(
             client=self._client,
             payments=self._payments,
-            accounts=self._reports if self._is_shared else self.accounts,
+            accounts=debtors,
             store=self.collections,
             sender=self._runtime.sender,
             gateway=self.address,
@@ -383,7 +384,11 @@ class Gateway:
         # Clients date their tokens by wall time, which can differ from the chain's time.
         now = SystemClock().now()
         return await receipts_reader(
-            headers, self._contract_accounts, self._gateway_domain, self.address, now
+            headers,
+            self._contract_accounts,
+            domain=self._gateway_domain,
+            gateway=self.address,
+            now=now,
         )
 
     async def receipt_proof(self, stored: StoredReceipt) -> ReceiptProof | None:
@@ -396,7 +401,10 @@ class Gateway:
             if collection.is_lost:
                 return None
             return ReceiptProof(
-                collection.root, leaves, collection.tx_hash, collection.block_number
+                root=collection.root,
+                leaves=leaves,
+                tx_hash=collection.tx_hash,
+                block_number=collection.block_number,
             )
         payment = await self._exact_payments.by_receipt(stored.hash)
         if payment is None or payment.batch_id is None or payment.state is PaymentState.EXTERNAL:
@@ -404,7 +412,9 @@ class Gateway:
         batch = await self._exact_payments.batch(payment.batch_id)
         if batch is None or batch.root is None:
             return None
-        return ReceiptProof(batch.root, batch.leaves, payment.tx_hash, None)
+        return ReceiptProof(
+            root=batch.root, leaves=batch.leaves, tx_hash=payment.tx_hash, block_number=None
+        )
 
     async def external_refund(self, stored: StoredReceipt) -> ExternalRefund | None:
         """The refund for a payment that was settled externally; None for other payments. Raises
@@ -418,10 +428,11 @@ class Gateway:
         assert payment.used_usd6 is not None
         authorization = payment.authorization
         refund = await self._refunds.of(authorization.payer, authorization.nonce)
+        refunded_in = None if refund is None else refund.tx_hash
         return ExternalRefund(
-            payment.tx_hash,
-            authorization.value - payment.used_usd6,
-            None if refund is None else refund.tx_hash,
+            paid_in=payment.tx_hash,
+            unused_usd6=authorization.value - payment.used_usd6,
+            refunded_in=refunded_in,
         )
 
     async def trace(self, proven: ProvenReceipt) -> PaymentTrace:
@@ -452,8 +463,10 @@ class Gateway:
         """Export the amount that is not collected yet."""
         while True:
             await asyncio.sleep(_SALES_SECONDS)
-            is_leading = LEAD in self._owned
-            self.metrics.uncollected.set(await self.collections.due_usd6() if is_leading else 0)
+            if LEAD in self._owned:
+                self.metrics.uncollected.set(await self.collections.due_usd6())
+            else:
+                self.metrics.uncollected.set(0)
 
     async def _start(self) -> None:
         await self._runtime.open()
@@ -480,6 +493,7 @@ class Gateway:
             await self._reservations.recover()
 
     def _unfinished_payers(self) -> set[Address] | None:
+        """Return the payers with an unwritten charge or a queued lock; None if unknown."""
         if self._journal.failure is not None:
             return None
         return self._journal.unwritten_payers() | self._channel_locks.queued_payers()
@@ -513,7 +527,12 @@ class Gateway:
             )
             return
         try:
-            domain = Eip712Domain(await coin.name(), await coin.version(), chain_id, coin.address)
+            domain = Eip712Domain(
+                name=await coin.name(),
+                version=await coin.version(),
+                chain_id=chain_id,
+                verifying_contract=coin.address,
+            )
             pay_to = {
                 cluster_id: await self._settler.pay_to(cluster_id, self.address)
                 for cluster_id in self.fleet.clusters

@@ -151,7 +151,8 @@ class PaymentMethods:
                 raise
             return payment
         except PaymentRefused as refusal:
-            raise PaymentNeeded(refusal, self._required(refusal, costs, highest, url())) from None
+            required = self._required(refusal, costs, highest=highest, url=url())
+            raise PaymentNeeded(refusal, required) from None
 
     def _required(
         self, refusal: PaymentRefused, costs: Mapping[ClusterId, Cost], highest: Cost, url: str
@@ -160,11 +161,9 @@ class PaymentMethods:
         whose price reaches the x402 minimum."""
         offers = [self.terms.voucher_offer(highest.least_usd6, refusal)]
         if self.exact is not None:
-            offers += [
-                self.exact.offer(cluster_id, cost.offer_usd6)
-                for cluster_id, cost in list(costs.items())[: MAX_OFFERS - 1]
-                if cost.offer_usd6 >= self.minimum_amounts.x402_usd6
-            ]
+            for cluster_id, cost in list(costs.items())[: MAX_OFFERS - 1]:
+                if cost.offer_usd6 >= self.minimum_amounts.x402_usd6:
+                    offers.append(self.exact.offer(cluster_id, cost.offer_usd6))
         return PaymentRequired(refusal.message, url, tuple(offers))
 
     async def _read_payment(
@@ -174,9 +173,9 @@ class PaymentMethods:
         highest: Cost,
         receipt_id: bytes | None,
     ) -> RequestPayment:
-        payment = headers.get(PAYMENT_SIGNATURE_HEADER)
-        if payment is not None:
-            return await self._by_payment(_payment_of(payment), costs, highest, receipt_id)
+        header = headers.get(PAYMENT_SIGNATURE_HEADER)
+        if header is not None:
+            return await self._by_payment(_payment_of(header), costs, highest, receipt_id)
         key = api_key_of(headers)
         if key is None and "x-payment" in headers:
             raise PaymentRefused(
@@ -186,23 +185,23 @@ class PaymentMethods:
             )
         if key is None:
             # Not 401: x402 clients within OpenAI's SDK must send some key, and pay only after 402.
-            wrong = "the API key is not one of this gateway; " if credential(headers) else ""
+            key_problem = "the API key is not one of this gateway; " if credential(headers) else ""
             raise PaymentRefused(
                 "payment_required",
-                f"{wrong}this request must be paid for: by an API key that begins with {PREFIX}, by"
-                f" voucher, or by x402{self._x402_condition(costs)}",
+                f"{key_problem}this request must be paid for: by an API key that begins with"
+                f" {PREFIX}, by voucher, or by x402{self._x402_condition(costs)}",
             )
         return await self._by_api_key(key, receipt_id)
 
     def _x402_condition(self, costs: Mapping[ClusterId, Cost]) -> str:
         """Return a clause that explains x402's minimum amount, or "" if the request reaches it."""
-        least = self.minimum_amounts.x402_usd6
-        most = max(cost.offer_usd6 for cost in costs.values())
-        if most >= least:
+        min_usd6 = self.minimum_amounts.x402_usd6
+        max_offer_usd6 = max(cost.offer_usd6 for cost in costs.values())
+        if max_offer_usd6 >= min_usd6:
             return ""
         return (
-            f" if it can cost {exact_dollars(least)} or more, because each x402 payment is a"
-            f" transaction; this one can cost {exact_dollars(most)}"
+            f" if it can cost {exact_dollars(min_usd6)} or more, because each x402 payment is a"
+            f" transaction; this one can cost {exact_dollars(max_offer_usd6)}"
         )
 
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
@@ -213,26 +212,28 @@ class PaymentMethods:
         from the chain. An invalid payment raises InvalidInput, BadSignature or BadApiKey.
         """
         header = headers.get(PAYMENT_SIGNATURE_HEADER)
-        text = headers.get(IDEMPOTENCY_HEADER)
+        request_id = headers.get(IDEMPOTENCY_HEADER)
         if header is None:
-            api_key = None if text is None else api_key_of(headers)
-            if text is None or api_key is None:
+            if request_id is None:
                 return None
-            return _name(api_key.payer, api_key.signer.address, text, request_hash)
+            api_key = api_key_of(headers)
+            if api_key is None:
+                return None
+            return _name(api_key.payer, api_key.signer.address, request_id, request_hash)
         payment = _payment_of(header)
-        text = payment.identifier or text
-        if text is None:
+        request_id = payment.identifier or request_id
+        if request_id is None:
             return None
         if payment.accepted.scheme == EXACT_SCHEME and self.exact is not None:
             authorization = self.exact.authorization_of(payment)
             if authorization is None:
                 return None
-            return RequestName(authorization.payer, NOBODY, text, authorization.receipt_id)
+            return RequestName(authorization.payer, NOBODY, request_id, authorization.receipt_id)
         if payment.accepted.scheme != VOUCHER_SCHEME:
             return None
         voucher = Voucher.from_payload(payment.payload, self.terms.gateway)
         voucher.require_signed(self.terms.domain)
-        return _name(voucher.payer, voucher.key, text, request_hash)
+        return _name(voucher.payer, voucher.key, request_id, request_hash)
 
     async def _by_payment(
         self,
@@ -289,14 +290,14 @@ class PaymentMethods:
                 value=accepted.amount,
                 limit=cost.least_usd6,
             )
-        least = self.minimum_amounts.accepted_x402_usd6
-        if accepted.amount < least:
+        min_usd6 = self.minimum_amounts.accepted_x402_usd6
+        if accepted.amount < min_usd6:
             raise PaymentRefused(
                 "invalid_payment_requirements",
                 f"an x402 payment of {exact_dollars(accepted.amount)} does not cover its gas: pay"
-                f" at least {exact_dollars(least)}, or by API key or voucher",
+                f" at least {exact_dollars(min_usd6)}, or by API key or voucher",
                 value=accepted.amount,
-                limit=least,
+                limit=min_usd6,
             )
         offer = exact.offer(cluster_id, accepted.amount)
         return X402Payment(exact, await exact.accept(payment, offer), self.receipt_writer)
@@ -342,6 +343,7 @@ def _name(payer: Address, key: Address, text: str, request_hash: Digest) -> Requ
 
 
 async def _hold(payment: RequestPayment, cost: Cost) -> None:
+    """Reserve the request's cost. If that needs locked funds, lock them and try again."""
     for _ in range(_MAX_LOCK_ATTEMPTS):
         try:
             payment.hold(cost)

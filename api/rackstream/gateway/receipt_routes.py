@@ -84,13 +84,11 @@ async def get_batches(
     """Lists the batches of receipts that this gateway has committed on chain, newest first. Pass
     `next` as `before` to get the next page; it is null on the last page."""
     mark_unpaid(request)
-    place = None if before is None else parse_batch_id(before)
-    found = await gateway_of(request).published_batches.newest(limit + 1, place)
+    before_id = None if before is None else parse_batch_id(before)
+    found = await gateway_of(request).published_batches.newest(limit + 1, before_id)
     page = found[:limit]
-    return {
-        "batches": [batch.to_json() for batch in page],
-        "next": page[-1].id if len(found) > limit else None,
-    }
+    next_id = page[-1].id if len(found) > limit else None
+    return {"batches": [batch.to_json() for batch in page], "next": next_id}
 
 
 @receipts.get(
@@ -119,12 +117,11 @@ async def get_batch(
     else:
         batch = await gateway.published_batches.find(*parse_batch_id(batch_id))
     etag = f'"{keccak256(encode_start(batch))[:16].hex()}"'
-    headers = {
-        "ETag": etag,
-        "Cache-Control": "public, max-age=31536000, immutable" if batch.is_final else "no-cache",
-    }
-    known = request.headers.get("if-none-match", "")
-    if known == "*" or etag in (tag.strip().removeprefix("W/") for tag in known.split(",")):
+    caching = "public, max-age=31536000, immutable" if batch.is_final else "no-cache"
+    headers = {"ETag": etag, "Cache-Control": caching}
+    if_none_match = request.headers.get("if-none-match", "")
+    cached_tags = (tag.strip().removeprefix("W/") for tag in if_none_match.split(","))
+    if if_none_match == "*" or etag in cached_tags:
         return Response(status_code=304, headers=headers)
     return StreamingResponse(
         _encoded(batch, gateway.published_batches.leaves(batch)),
@@ -139,8 +136,8 @@ async def _encoded(
     """Stream the batch as JSON, without holding all its leaves in memory."""
     yield encode_start(batch)
     is_first = True
-    async for some in leaves:
-        yield encode_leaves(some, is_first=is_first)
+    async for page in leaves:
+        yield encode_leaves(page, is_first=is_first)
         is_first = False
     yield ENCODED_END
 
@@ -202,7 +199,8 @@ async def get_usage(
     gateway = gateway_of(request)
     mark_unpaid(request)
     payer, key = await gateway.receipts_reader(request.headers)
-    found = await gateway.spending.read(payer, key, gateway.now() - (days - 1) * SECONDS_A_DAY)
+    since = gateway.now() - (days - 1) * SECONDS_A_DAY
+    found = await gateway.spending.read(payer, key, since)
     return {
         "usage": [spending.to_json() for spending in found],
         "chargeUsd6": str(sum(spending.charge_usd6 for spending in found)),

@@ -6,7 +6,6 @@ from contextlib import suppress
 from typing import Annotated, Any, Final
 from urllib.parse import quote
 
-import structlog
 from fastapi import APIRouter, Path, Request, Response, Security
 from fastapi.responses import JSONResponse
 from fastapi.security import HTTPBearer
@@ -20,6 +19,7 @@ from rackstream.gateway.billing.credentials import api_key_of
 from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.gateway import Gateway
 from rackstream.gateway.inference.discovery import example_request
+from rackstream.gateway.inference.fleet import ServedModel
 from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint, InferenceRequest
 from rackstream.gateway.vouchers.ledger import Channel
 from rackstream.service.metrics import CONTENT_TYPE
@@ -28,8 +28,6 @@ from rackstream.service.web.direct_routes import Endpoints
 from rackstream.service.web.openapi import documents, problems, read_body
 from rackstream.service.web.rate_limit import mark_unpaid
 from rackstream.types import Address
-
-_log = structlog.get_logger(__name__)
 
 _ADDRESS: Final = "^0x[0-9a-fA-F]{40}$"
 
@@ -158,7 +156,8 @@ async def get_models(request: Request) -> dict[str, Any]:
     gateway = gateway_of(request)
     if key := api_key_of(request.headers):
         with suppress(Unavailable, ChainError):
-            (await _channel(request, key.payer, key.signer.address)).require_api_key()
+            channel = await _channel(request, key.payer, key.signer.address)
+            channel.require_api_key()
     models = [_model(gateway, model) for model in gateway.fleet.models]
     return {"object": "list", "data": models, "gateway": gateway.address}
 
@@ -185,6 +184,7 @@ async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:
     does not check the other claims."""
     gateway = gateway_of(request)
     if f"{model}/statement" in gateway.fleet.models:
+        # The path names a model whose own name ends with "/statement".
         return _model(gateway, f"{model}/statement")
     if model not in gateway.fleet.models:
         raise UnknownModel(model, sorted(gateway.fleet.models))
@@ -205,37 +205,44 @@ async def get_model(request: Request, model: _ModelName) -> dict[str, Any]:
 
 def _model(gateway: Gateway, model: str) -> dict[str, Any]:
     served_models = gateway.fleet.models[model]
-    reports = [*filter(None, map(gateway.model_info.report, served_models))]
+    reports = [report for report in map(gateway.model_info.report, served_models) if report]
+    kinds = (report.kind for report in reports if report.kind)
+    context_lengths = [report.context_tokens for report in reports if report.context_tokens]
     clusters = {served.cluster_id for served in served_models}
     loads = {cluster_id: gateway.fleet.load_bps(cluster_id) for cluster_id in clusters}
+    statement_path = None
+    if model in gateway.fleet.statements:
+        statement_path = f"/v1/models/{quote(model)}/statement"
     return {
         "id": model,
         "object": "model",
         "created": min(served.quote.valid_from for served in served_models),
         "owned_by": "rackstream",
-        "kind": next((report.kind for report in reports if report.kind), None),
-        "contextLength": min(filter(None, (info.context_tokens for info in reports)), default=None),
-        "statement": (
-            f"/v1/models/{quote(model)}/statement" if model in gateway.fleet.statements else None
-        ),
+        "kind": next(kinds, None),
+        "contextLength": min(context_lengths, default=None),
+        "statement": statement_path,
         "clusters": [
-            {
-                "clusterId": served.cluster_id,
-                "inputPrice": price.input,
-                "outputPrice": price.output,
-                "cachedInputPrice": served.quote.cached_input,
-                "templateTokens": served.template_tokens,
-                "isLive": health is not None and health.is_live,
-                "region": None if health is None else health.region,
-                "isLeased": served.upstream.is_leased,
-                "quote": served.signed.to_json(),
-                "reportedWeights": None if weights is None else weights.to_json(),
-            }
-            for served in served_models
-            for price in [served.quote.price_at(loads[served.cluster_id])]
-            for weights in [gateway.model_info.weights(served)]
-            for health in [gateway.fleet.health.get(served.cluster_id)]
+            _served_json(gateway, served, loads[served.cluster_id]) for served in served_models
         ],
+    }
+
+
+def _served_json(gateway: Gateway, served: ServedModel, load_bps: int) -> dict[str, Any]:
+    """Describe a model on one server, with the price at its cluster's current load."""
+    price = served.quote.price_at(load_bps)
+    weights = gateway.model_info.weights(served)
+    health = gateway.fleet.health.get(served.cluster_id)
+    return {
+        "clusterId": served.cluster_id,
+        "inputPrice": price.input,
+        "outputPrice": price.output,
+        "cachedInputPrice": served.quote.cached_input,
+        "templateTokens": served.template_tokens,
+        "isLive": health is not None and health.is_live,
+        "region": None if health is None else health.region,
+        "isLeased": served.upstream.is_leased,
+        "quote": served.signed.to_json(),
+        "reportedWeights": None if weights is None else weights.to_json(),
     }
 
 

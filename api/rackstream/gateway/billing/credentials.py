@@ -43,18 +43,24 @@ async def receipts_reader(
         try:
             token.require_signed(domain, gateway)
         except BadApiKey:
-            if token.key != token.payer or not await contract_accounts.has_signed(
-                token.payer, token.digest(domain, gateway), _own_signature(token)
-            ):
+            if token.key != token.payer:
                 raise
-        return token.payer, None if token.key == token.payer else token.key
+            # The payer may be a contract account, which verifies signatures itself.
+            digest = token.digest(domain, gateway)
+            if not await contract_accounts.has_signed(token.payer, digest, _own_signature(token)):
+                raise
+        if token.key == token.payer:
+            return token.payer, None
+        return token.payer, token.key
     key = api_key_of(headers)
     if key is None:
         raise BadApiKey(
             f"this needs an API key ({api_key.PREFIX}…) or a signed token"
             f" ({receipts_token.PREFIX}…) in the header Authorization: Bearer"
         )
-    return key.payer, None if key.signer.address == key.payer else key.signer.address
+    if key.signer.address == key.payer:
+        return key.payer, None
+    return key.payer, key.signer.address
 
 
 def _own_signature(token: ReceiptsToken) -> bytes:
@@ -69,7 +75,11 @@ def credential(headers: Mapping[str, str]) -> str:
     """Return the key or token in `x-api-key` or `Authorization`, or "" if there is none.
     Anthropic's clients can send both headers, so prefer a value with a Rackstream prefix."""
     authorization = headers.get("authorization", "")
-    is_bearer = authorization[: len(_BEARER)].lower() == _BEARER
-    given = headers.get("x-api-key", ""), authorization[len(_BEARER) :].strip() if is_bearer else ""
-    ours = (text for text in given if text.startswith((api_key.PREFIX, receipts_token.PREFIX)))
-    return next(ours, given[0] or given[1])
+    bearer = ""
+    if authorization[: len(_BEARER)].lower() == _BEARER:
+        bearer = authorization[len(_BEARER) :].strip()
+    key = headers.get("x-api-key", "")
+    for text in (key, bearer):
+        if text.startswith((api_key.PREFIX, receipts_token.PREFIX)):
+            return text
+    return key or bearer

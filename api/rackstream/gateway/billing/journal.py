@@ -79,13 +79,14 @@ class Journal:
             batch = self._waiting[:_MAX_ENTRIES]
             self._waiting = self._waiting[_MAX_ENTRIES:]
             interval = min(len(batch) * _INTERVAL_SECONDS_AN_ENTRY, _MAX_INTERVAL_SECONDS)
-            self._writing, next_at = batch, clock.time() + interval
+            self._writing = batch
+            next_at = clock.time() + interval
             if not self._waiting:
                 self._wake.clear()
             try:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
                     await self._store.write([entry for entry, _ in batch])
-            except Exception as error:  # noqa: BLE001 - whatever it was, they must not wait for ever
+            except Exception as error:  # noqa: BLE001 - the requests must not wait for ever
                 self._fail(batch, error)
                 await self._recover()
                 continue
@@ -94,7 +95,9 @@ class Journal:
             for _, written in batch:
                 if not written.done():
                     written.set_result(None)
-            if _BUSY_ENTRIES < len(batch) < _MAX_ENTRIES and clock.time() < next_at:
+            # After a full batch, more entries are probably waiting, so there is no pause.
+            should_pause = _BUSY_ENTRIES < len(batch) < _MAX_ENTRIES
+            if should_pause and clock.time() < next_at:
                 await asyncio.sleep(next_at - clock.time())
 
     def _fail(self, batch: _Waiting, error: Exception) -> None:

@@ -62,8 +62,10 @@ class MinimumAmounts:
     @property
     def voucher_usd6(self) -> int:
         """Return the minimum amount for which a voucher is included in a collection."""
-        least = max(1, self.gas_cost.usd6(_VOUCHER_GAS, _VOUCHER_BYTES))
-        return least if self.collect_least_usd6 is None else min(least, self.collect_least_usd6)
+        cost_usd6 = max(1, self.gas_cost.usd6(_VOUCHER_GAS, _VOUCHER_BYTES))
+        if self.collect_least_usd6 is None:
+            return cost_usd6
+        return min(cost_usd6, self.collect_least_usd6)
 
     def collection_usd6(self, vouchers: int) -> int:
         """Return the minimum total for which this many vouchers are routinely collected."""

@@ -131,7 +131,7 @@ class RecentAnswers:
         self._max_bytes = max_bytes
         self._now = now
         self._bytes = 0
-        # The oldest first.
+        # Each answer is stored with the time when it was cached, oldest first.
         self._answers: OrderedDict[RequestName, tuple[float, RecentAnswer]] = OrderedDict()
         self._turns: dict[RequestName, _Turn] = {}
         self._payers: dict[Address, float] = {}
@@ -169,16 +169,21 @@ class RecentAnswers:
         """Return the cached answer to this request, or None."""
         self._forget()
         kept = self._answers.get(name)
-        return None if kept is None else kept[1]
+        if kept is None:
+            return None
+        _, answer = kept
+        return answer
 
     def add(self, name: RequestName, answer: RecentAnswer) -> None:
         """Cache an answer, unless it is larger than the whole cache."""
-        if len(answer.body) <= self._max_bytes:
-            if name in self._answers:
-                self._bytes -= len(self._answers.pop(name)[1].body)
-            self._answers[name] = self._now(), answer
-            self._bytes += len(answer.body)
-            self._forget()
+        if len(answer.body) > self._max_bytes:
+            return
+        if name in self._answers:
+            _, replaced = self._answers.pop(name)
+            self._bytes -= len(replaced.body)
+        self._answers[name] = self._now(), answer
+        self._bytes += len(answer.body)
+        self._forget()
 
     def payers(self) -> list[Address]:
         """Return the payers who were served recently enough to retry a request."""
@@ -196,6 +201,7 @@ class RecentAnswers:
             self.served.popitem(last=False)
 
     def _forget(self) -> None:
+        """Drop the oldest answers until none has expired and the rest fit into the cache."""
         while self._answers:
             kept_at, oldest = next(iter(self._answers.values()))
             if self._bytes <= self._max_bytes and kept_at >= self._now() - KEPT_SECONDS:

@@ -56,13 +56,17 @@ class Balance:
         for report in reports:
             requests.update(dict(enumerate(report)))
         is_busy = requests.total() >= _MIN_REQUESTS
-        self._weights = [1 + is_busy * requests[number] for number in range(PAYER_PARTITIONS)]
+        if not is_busy:
+            requests.clear()
+        self._weights = [1 + requests[number] for number in range(PAYER_PARTITIONS)]
         self._free = free
         self._work = {process: self._weight_of(numbers) for process, numbers in owned.items()}
         self._mean = (sum(self._work.values()) + self._weight_of(free)) / len(owned)
-        self._tolerated = is_busy * max(
-            self._mean * _TOLERATED_SHARE, _TOLERATED_DEVIATIONS * sqrt(self._mean)
-        )
+        self._tolerated = 0.0
+        if is_busy:
+            self._tolerated = max(
+                self._mean * _TOLERATED_SHARE, _TOLERATED_DEVIATIONS * sqrt(self._mean)
+            )
 
     def to_release(self, process: int, movable: Callable[[], Iterable[int]]) -> set[int]:
         """Choose which of the `movable` partitions to release. The process keeps at least the mean
@@ -83,9 +87,9 @@ class Balance:
         work = dict(self._work)
         chosen = set[int]()
         for number in self._heaviest_first(self._free):
-            _, least = min((weight, process) for process, weight in work.items())
-            work[least] += self._weights[number]
-            if least == process:
+            _, least_loaded = min((weight, member) for member, weight in work.items())
+            work[least_loaded] += self._weights[number]
+            if least_loaded == process:
                 chosen.add(number)
         return chosen
 

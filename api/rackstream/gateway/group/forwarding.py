@@ -51,8 +51,9 @@ def partition_for(path: str, headers: Headers) -> int | None:
         payer = channel_payer(headers)
         return LEAD if payer is None else partition_of(payer)
     if path.startswith(_CHANNELS_PATH):
+        address, _, _ = path.removeprefix(_CHANNELS_PATH).partition("/")
         with suppress(InvalidInput):
-            return partition_of(parse_address(path.split("/")[3], "payer"))
+            return partition_of(parse_address(address, "payer"))
     return LEAD if path in _FACILITATOR_PATHS else None
 
 
@@ -119,17 +120,21 @@ class Forwarding:
         deadline = clock.time() + OWNER_SECONDS
         while partition not in self._membership.owned:
             peer = self._membership.owner_of(partition)
-            outgoing = peer and await peer.link()
+            url = None
+            outgoing = None
+            if peer is not None:
+                url = peer.url
+                outgoing = await peer.link()
             if scope[CLOSED].done():
                 return True
             try:
                 if outgoing and await outgoing.forward(partition, scope, body, send):
                     return True
             except ServerDisconnected:
-                _log.warning("peer failed", url=peer and peer.url)
+                _log.warning("peer failed", url=url)
                 raise Busy("the gateway's process for this request has failed; try again") from None
             if clock.time() > deadline:
-                _log.error("no owner answers", partition=partition, url=peer and peer.url)
+                _log.error("no owner answers", partition=partition, url=url)
                 raise Busy("the gateway's process for this request is down; try again later")
             await asyncio.sleep(_RETRY_SECONDS)
         return False

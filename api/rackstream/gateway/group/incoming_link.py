@@ -58,11 +58,14 @@ class IncomingLink(Link):
             task = self._loop.create_task(self._answer(number, head))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
-        elif kind != Kind.PING and (exchange := self._exchanges.get(number)) is not None:
-            if kind == Kind.DELIVERED:
-                exchange.delivered(int(head[0]))
-            else:
-                exchange.end()
+            return
+        exchange = self._exchanges.get(number)
+        if kind == Kind.PING or exchange is None:
+            return
+        if kind == Kind.DELIVERED:
+            exchange.delivered(int(head[0]))
+        else:
+            exchange.end()
 
     async def _answer(self, number: int, head: list[bytes]) -> None:
         exchange = self._exchanges[number]
@@ -124,9 +127,9 @@ class _Exchange:
             self._link.send(Kind.START, self._number, head)
         elif message.get("more_body"):
             self._undelivered_bytes += len(message["body"])
-            self._link.send(Kind.PART, self._number, (), message["body"])
+            self._link.send(Kind.PART, self._number, body=message["body"])
         else:
-            self._link.send(Kind.LAST_PART, self._number, (), message.get("body", b""))
+            self._link.send(Kind.LAST_PART, self._number, body=message.get("body", b""))
             self.end()
 
     def delivered(self, count: int) -> None:
@@ -137,4 +140,5 @@ class _Exchange:
     def end(self) -> None:
         if not self.ended.done():
             self.ended.set_result(None)
+            # Wake a `send` that waits for room.
             self.delivered(0)

@@ -99,17 +99,17 @@ class Link(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         self._silent_pings = 0
         incoming = self._incoming
-        at = 0
+        frame_at = 0
         incoming += data
-        while (head_at := at + _FRAME.size) <= len(incoming):
-            kind, number, head_bytes, body_bytes = _FRAME.unpack_from(incoming, at)
+        while (head_at := frame_at + _FRAME.size) <= len(incoming):
+            kind, number, head_bytes, body_bytes = _FRAME.unpack_from(incoming, frame_at)
             body_at = head_at + head_bytes
             if body_at + body_bytes > len(incoming):
                 break
-            at = body_at + body_bytes
+            frame_at = body_at + body_bytes
             head = bytes(incoming[head_at:body_at]).split(b"\n")
-            self.received(kind, number, head, bytes(incoming[body_at:at]))
-        del incoming[:at]
+            self.received(kind, number, head, bytes(incoming[body_at:frame_at]))
+        del incoming[:frame_at]
 
     def _flush(self) -> None:
         frames = self._outgoing

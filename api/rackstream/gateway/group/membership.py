@@ -105,23 +105,29 @@ class Membership:
             processes = await self.store.all()
         if await self._balance(processes):
             processes = await self.store.all()
-        others = [member for member in processes if member.id != self.store.own_id]
-        peers = self.peers.follow({member.id: member.url for member in others})
-        self._owners = {
-            number: peers[member.id] for member in others for number in member.partitions
-        }
-        self.reports.read([member.report for member in others if member.is_present])
-        mine = {
-            n for member in processes if member.id == self.store.own_id for n in member.partitions
-        }
-        if gained := mine - self.owned:
+        self._follow_others([member for member in processes if member.id != self.store.own_id])
+        assigned: set[int] = set()
+        for member in processes:
+            if member.id == self.store.own_id:
+                assigned.update(member.partitions)
+        gained = assigned - self.owned
+        if gained:
             await self.recover(gained)
             self.owned |= gained
             _log.info("partitions gained", partitions=len(gained), is_leading=LEAD in self.owned)
         if LEAD in self.owned:
             self._is_leading.set()
 
+    def _follow_others(self, others: Sequence[Process]) -> None:
+        """Note the other processes' addresses, partitions and reports."""
+        peers = self.peers.follow({member.id: member.url for member in others})
+        self._owners = {
+            number: peers[member.id] for member in others for number in member.partitions
+        }
+        self.reports.read([member.report for member in others if member.is_present])
+
     async def _evict(self, processes: Sequence[Process]) -> bool:
+        """Evict the processes that have been absent too long. Returns whether there were any."""
         now = asyncio.get_running_loop().time()
         has_evicted = False
         self._absent_since = {
@@ -146,20 +152,26 @@ class Membership:
         if not self._known.issuperset(present):
             self._known.update(present)
             self._joined_at = asyncio.get_running_loop().time()
-        free = set(range(LEAD + 1)).difference(*(member.partitions for member in processes))
-        balance = Balance(
-            present, free - {LEAD}, (member.report.get("requests", ()) for member in processes)
-        )
-        if releasing := balance.to_release(own_id, self._movable):
+        free = set(range(LEAD + 1))
+        for member in processes:
+            free -= member.partitions
+        request_counts = [member.report.get("requests", ()) for member in processes]
+        balance = Balance(present, free - {LEAD}, request_counts)
+        releasing = balance.to_release(own_id, self._movable)
+        if releasing:
             self._releasing = releasing
             self.owned -= releasing
             self.forget()
             await self._release()
-        if wanted := balance.to_claim(own_id) | (free & {LEAD}):
+        wanted = balance.to_claim(own_id)
+        if LEAD in free:
+            wanted.add(LEAD)
+        if wanted:
             await self.store.claim(wanted)
         return bool(wanted or releasing)
 
     def _movable(self) -> list[int]:
+        """Return the partitions of this process that have no work in progress."""
         payers = self.unfinished()
         if payers is None:
             return []

@@ -52,23 +52,24 @@ class Reports:
     def read(self, others: Sequence[Mapping[str, Any]]) -> None:
         loads = [report.get("load", {}) for report in others]
         for name, server in self._servers():
-            self.slots.share(server, sum(load.get(name, 0) for load in loads), len(others) + 1)
-        self._debts = {
-            payer: owed for report in others for payer, owed in report.get("debts", {}).items()
-        }
+            elsewhere = sum(load.get(name, 0) for load in loads)
+            self.slots.share(server, elsewhere, processes=len(others) + 1)
+        self._debts = {}
+        for report in others:
+            self._debts.update(report.get("debts", {}))
 
     def _servers(self) -> Iterator[tuple[str, Upstream]]:
         for cluster_id in self.fleet.clusters:
             for server in self.fleet.servers(cluster_id):
                 # A URL may contain secrets.
-                yield f"{cluster_id}/{hashlib.sha256(server.url.encode()).hexdigest()[:16]}", server
+                url_hash = hashlib.sha256(server.url.encode()).hexdigest()[:16]
+                yield f"{cluster_id}/{url_hash}", server
 
     def max_owed_usd6(self, now: int, excluding: Collection[tuple[Address, Address]]) -> int:
-        elsewhere = (
-            sum(usd6 for key, usd6 in owed.items() if (payer, key) not in excluding)
-            for payer, owed in self._debts.items()
-        )
-        return max([self.accounts.max_owed_usd6(now, excluding), *elsewhere])
+        debts = [self.accounts.max_owed_usd6(now, excluding)]
+        for payer, owed in self._debts.items():
+            debts.append(sum(usd6 for key, usd6 in owed.items() if (payer, key) not in excluding))
+        return max(debts)
 
     async def channel(self, payer: Address, key: Address) -> Channel:
         """Read a channel without caching it, because another process may charge it."""

@@ -52,26 +52,32 @@ class CompletionFormat:
     def whole(self, body: bytes, usage: Usage) -> bytes:
         answer = parse_answer(body)
         shown = {"model": self._model, "usage": _charged(answer["usage"], usage)}
-        return body if shown.items() <= answer.items() else to_json({**answer, **shown})
+        is_unchanged = shown.items() <= answer.items()
+        if is_unchanged:
+            return body
+        return to_json({**answer, **shown})
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
         usage = event.get("usage")
-        if usage or event.get("model", self._model) != self._model:
-            self._usage_details = usage or self._usage_details
+        if usage:
+            self._usage_details = usage
+        has_other_name = event.get("model", self._model) != self._model
+        if usage or has_other_name:
             event = {name: value for name, value in event.items() if name != "usage"}
             event["model"] = self._model
             data = to_json(event)
         self._last_event = event
         # Official clients expect a choice in every event but the last.
-        return b"data: " + data + b"\n\n" if event.get("choices") else b""
+        if not event.get("choices"):
+            return b""
+        return b"data: " + data + b"\n\n"
 
     def end(self, usage: Usage) -> bytes:
         if not self._wants_usage:
             return _DONE
-        event = {name: self._last_event[name] for name in _HEAD if name in self._last_event} | {
-            "choices": [],
-            "usage": _charged({"completion_tokens": 0, **self._usage_details}, usage),
-        }
+        event = {name: self._last_event[name] for name in _HEAD if name in self._last_event}
+        event["choices"] = []
+        event["usage"] = _charged({"completion_tokens": 0, **self._usage_details}, usage)
         return b"data: " + to_json(event) + b"\n\n" + _DONE
 
     def failure(self, error: BaseException, usage: Usage) -> bytes:

@@ -49,7 +49,8 @@ class AnswerLength(NamedTuple):
         else:
             longest = max(context_tokens - (request.counted_input or 0), 1)
         if fixed is not None:
-            return cls(min(fixed, longest), min(fixed, longest))
+            tokens = min(fixed, longest)
+            return cls(tokens, tokens)
         return cls(min(SHORT_ANSWER_TOKENS, longest), longest)
 
     def cost(self, request: InferenceRequest, price: Price, lowest: Price) -> Cost:
@@ -59,20 +60,22 @@ class AnswerLength(NamedTuple):
         def charge(price: Price, tokens: int) -> int:
             return price.charge_up_usd6(request.max_input, tokens * request.answers)
 
-        least = charge(price, self.shortest)
-        accepted = least if lowest == price else charge(lowest, self.shortest)
+        min_usd6 = charge(price, self.shortest)
+        accepted_usd6 = min_usd6 if lowest == price else charge(lowest, self.shortest)
         if self.shortest == self.longest:
-            return Cost(least, least, least, accepted)
+            return Cost(min_usd6, min_usd6, min_usd6, accepted_usd6)
         offered_tokens = max(self.shortest, min(self.longest, OFFERED_TOKENS))
-        offer = max(least, min(charge(price, offered_tokens), OFFERED_USD6))
-        return Cost(least, charge(price, self.longest), offer, accepted)
+        offer_usd6 = max(min_usd6, min(charge(price, offered_tokens), OFFERED_USD6))
+        max_usd6 = charge(price, self.longest)
+        return Cost(min_usd6, max_usd6, offer_usd6, accepted_usd6)
 
     def output_tokens(self, request: InferenceRequest, price: Price, held_usd6: int) -> int:
         """Return how many tokens per answer `held_usd6` pays for, rounded down."""
         if price.output == 0:
             return self.longest
         left = held_usd6 * MILLION - request.max_input * price.input
-        return max(0, min(self.longest, left // (price.output * request.answers)))
+        affordable = left // (price.output * request.answers)
+        return max(0, min(self.longest, affordable))
 
     def max_tokens(
         self, request: InferenceRequest, tokens: int, context_tokens: int | None
@@ -91,5 +94,7 @@ class AnswerLength(NamedTuple):
             return None
         if self.shortest == self.longest and not fills_context:
             return tokens
+        # `max_input` may overstate the prompt, so a short answer is allowed even without room.
         room = context_tokens - request.max_input
-        return min(tokens, max(room, min(self.shortest, SHORT_ANSWER_TOKENS)))
+        short_answer = min(self.shortest, SHORT_ANSWER_TOKENS)
+        return min(tokens, max(room, short_answer))

@@ -92,15 +92,16 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
         return None
     prompt = usage.get("prompt_tokens")
     completion = usage.get("completion_tokens")
-    # Embeddings have no output tokens.
-    numbers = [prompt, 0 if completion is None else completion]
-    for number in numbers:
-        if type(number) is not int or number < 0:
-            raise UpstreamFault("the answer's usage is not a number of tokens")
+    if completion is None:
+        # Embeddings have no output tokens.
+        completion = 0
+    if type(prompt) is not int or type(completion) is not int or prompt < 0 or completion < 0:
+        raise UpstreamFault("the answer's usage is not a number of tokens")
     details = usage.get("prompt_tokens_details")
     cached = details.get("cached_tokens") if isinstance(details, Mapping) else None
-    numbers.append(cached if type(cached) is int and cached > 0 else 0)
-    return Usage(*numbers)  # type: ignore[arg-type]
+    if type(cached) is not int or cached < 0:
+        cached = 0
+    return Usage(prompt, completion, cached)
 
 
 def require_dimensions(answer: Mapping[str, Any], dimensions: object) -> None:
@@ -141,12 +142,14 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
     """Count the tool calls that begin in a choice. A call begins where its function is named."""
     output = choice.get("delta") or choice.get("message")
     calls = output.get("tool_calls") if isinstance(output, Mapping) else None
-    functions = [
-        call.get("function")
-        for call in (calls if isinstance(calls, list) else ())
-        if isinstance(call, Mapping)
-    ]
-    return sum(isinstance(call, Mapping) and bool(call.get("name")) for call in functions)
+    if not isinstance(calls, list):
+        return 0
+    begun = 0
+    for call in calls:
+        function = call.get("function") if isinstance(call, Mapping) else None
+        if isinstance(function, Mapping) and function.get("name"):
+            begun += 1
+    return begun
 
 
 def request_error(status: int, body: bytes) -> RequestError | None:
@@ -168,17 +171,20 @@ def request_error(status: int, body: bytes) -> RequestError | None:
     elif status not in _REQUEST_ERRORS:
         return None
     if message is None:
-        # From a proxy or a web framework.
-        text = body.decode(errors="replace").strip()
-        message = "the model's server rejected the request" if not text or "<" in text else text
+        # The response comes from a proxy or a web framework. HTML is not shown.
+        message = body.decode(errors="replace").strip()
+        if not message or "<" in message:
+            message = "the model's server rejected the request"
     message = redacted(message)[:_MAX_MESSAGE_CHARS]
     error = {"message": message, "type": kind or "invalid_request_error", "param": None}
-    known = shape if isinstance(shape, dict) else {}
-    if isinstance(known.get("error"), dict):
-        error |= known["error"] | {"message": message}
+    fields = shape if isinstance(shape, dict) else {}
+    if isinstance(fields.get("error"), dict):
+        # Keep the server's details, but not its unredacted message.
+        error.update(fields["error"], message=message)
     if _FULL_CONTEXT.search(message) or error.get("code") == CONTEXT_EXCEEDED:
         return context_error(message, error)
-    return RequestError(status, message, to_json(known | {"error": {"code": status} | error}))
+    response = {**fields, "error": {"code": status, **error}}
+    return RequestError(status, message, to_json(response))
 
 
 def context_error(reason: str, details: Mapping[str, Any] | None = None) -> RequestError:
@@ -211,8 +217,10 @@ def event_error(event: Mapping[str, Any]) -> int | None:
     fields = error if isinstance(error, Mapping) else event
     if "http_status_code" in fields:
         message = str(fields.get("message"))
-        found = (status for text, status in _TGI_FAULTS.items() if message.startswith(text))
-        return next(found, 422)
+        for text, real_status in _TGI_FAULTS.items():
+            if message.startswith(text):
+                return real_status
+        return 422
     status = fields.get("code")
     return status if type(status) is int else 500
 
@@ -233,17 +241,19 @@ def _message(shape: object) -> tuple[str | None, str | None]:
     kind = fields.get("type")
     if isinstance(message, list):
         message = "; ".join(map(_invalid_field, message))
-    return (
-        message if isinstance(message, str) else None,
-        kind if isinstance(kind, str) else None,
-    )
+    if not isinstance(message, str):
+        message = None
+    if not isinstance(kind, str):
+        kind = None
+    return message, kind
 
 
 def _invalid_field(entry: object) -> str:
     """Format a FastAPI validation error, such as `{"loc": ["body", "stop"], "msg": "…"}`."""
     if not isinstance(entry, Mapping) or "msg" not in entry:
         return str(entry)
-    return ": ".join([".".join(map(str, entry.get("loc") or [])), str(entry["msg"])])
+    location = ".".join(map(str, entry.get("loc") or []))
+    return f"{location}: {entry['msg']}"
 
 
 def _texts(value: object) -> Iterator[str]:

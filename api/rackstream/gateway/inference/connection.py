@@ -52,8 +52,9 @@ class WhileConnected:
         if self._watcher is not self._given:
             self._watcher.cancel()
         # As in `asyncio.timeout`, a cancellation from elsewhere propagates.
-        is_own = self._has_cancelled and task.uncancel() <= self._cancelling
-        if not (is_own and kind is asyncio.CancelledError) and not isinstance(error, TimeoutError):
+        is_only_canceller = self._has_cancelled and task.uncancel() <= self._cancelling
+        is_own_cancellation = is_only_canceller and kind is asyncio.CancelledError
+        if not is_own_cancellation and not isinstance(error, TimeoutError):
             return
         if has_left:
             raise ClientDisconnected from None

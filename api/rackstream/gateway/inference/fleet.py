@@ -142,18 +142,21 @@ class LowestLoad:
     """Tracks a cluster's lowest load during the last OFFER_SECONDS."""
 
     def __init__(self) -> None:
-        # Times and loads, both increasing: a load is forgotten when a lower one follows.
-        self._loads: deque[tuple[float, int]] = deque()
+        # The loads increase with their times: a load is forgotten when a lower one follows.
+        self._times: deque[float] = deque()
+        self._loads: deque[int] = deque()
 
     def update(self, now: float, load_bps: int) -> int:
         """Record the current load, and return the lowest recent load."""
-        loads = self._loads
-        while loads and loads[-1][1] >= load_bps:
-            loads.pop()
-        loads.append((now, load_bps))
-        while loads[0][0] < now - OFFER_SECONDS:
-            loads.popleft()
-        return loads[0][1]
+        while self._loads and self._loads[-1] >= load_bps:
+            self._times.pop()
+            self._loads.pop()
+        self._times.append(now)
+        self._loads.append(load_bps)
+        while self._times[0] < now - OFFER_SECONDS:
+            self._times.popleft()
+            self._loads.popleft()
+        return self._loads[0]
 
 
 class Fleet:
@@ -199,7 +202,7 @@ class Fleet:
             self._by_model.setdefault(served.quote.model, []).append(served)
             servers.setdefault(served.cluster_id, {})[id(served.upstream)] = served.upstream
             self._lowest_loads.setdefault(served.cluster_id, LowestLoad())
-        self._by_cluster = {cluster_id: [*its.values()] for cluster_id, its in servers.items()}
+        self._by_cluster = {cluster_id: [*by_id.values()] for cluster_id, by_id in servers.items()}
         self.by_server = {served.upstream: served for served in self._served()}
         """Each server, with one of its models."""
 
@@ -226,12 +229,15 @@ class Fleet:
     def load_bps(self, cluster_id: ClusterId) -> int:
         """Return the share of a cluster's slots in use, in basis points. Leased servers are
         excluded."""
-        taken = slots = 0
+        taken = 0
+        slots = 0
         for server in self._by_cluster[cluster_id]:
             if not server.is_leased:
                 taken += min(server.load, server.slots)
                 slots += server.slots
-        return taken * BPS // slots if slots else BPS
+        if not slots:
+            return BPS
+        return taken * BPS // slots
 
     def choices(
         self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
@@ -300,11 +306,14 @@ class Fleet:
 
 
 def _order(choice: Choice) -> tuple[object, ...]:
+    """Return the sort key of `Fleet.choices`."""
     server = choice.served.upstream
+    is_doubtful, weighted_cost, _ = choice.rank()
     return (
         not server.takes_requests,
         not server.has_room,
-        choice.rank()[:2],
+        is_doubtful,
+        weighted_cost,
         server.load / server.slots,
     )
 
@@ -373,19 +382,34 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     if tokenizer is not None and str(tokenizer) not in TOKENIZERS:
         raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; use one of {sorted(TOKENIZERS)}")
     server = Upstream(
-        server_url(url), slots, _secret(fields.get("apiKeyFile")), _gpu_ids(fields.get("gpus", []))
+        url=server_url(url),
+        slots=slots,
+        headers=_secret(fields.get("apiKeyFile")),
+        gpu_ids=_gpu_ids(fields.get("gpus", [])),
     )
     template = parse_uint(fields.get("templateTokens", 0), "templateTokens", MAX_TEMPLATE_TOKENS)
     found: list[ServedModel] = []
     for model, upstream_model in models.items():
-        matching = [q for q in quotes if (q.quote.cluster_id, q.quote.model) == (cluster_id, model)]
+        matching = [
+            signed
+            for signed in quotes
+            if signed.quote.cluster_id == cluster_id and signed.quote.model == model
+        ]
         if not isinstance(upstream_model, str):
             raise Malformed(f"models.{model}", upstream_model, "the server's name of the model")
         if not matching:
             raise InvalidInput(f"no quote of cluster {cluster_id} for {model!r}")
         quote = max(matching, key=lambda signed: signed.quote.valid_until)
         count = None if tokenizer is None else TOKENIZERS[tokenizer]
-        found.append(ServedModel(quote, server, upstream_model, count, template))
+        found.append(
+            ServedModel(
+                signed=quote,
+                upstream=server,
+                upstream_model=upstream_model,
+                count=count,
+                template_tokens=template,
+            )
+        )
     return found
 
 

@@ -64,7 +64,9 @@ def is_question(before: list[Fields], is_last: bool) -> bool:
     """Whether a user message is the newest question. `before` are the preceding messages. A message
     right after a tool's result does not count, because some clients use such a message to send an
     image that the tool returned."""
-    return is_last and not (before and before[-1].get("role") == "tool")
+    if before and before[-1].get("role") == "tool":
+        return False
+    return is_last
 
 
 def arranged(given: list[Fields]) -> list[Fields]:
@@ -78,14 +80,15 @@ def arranged(given: list[Fields]) -> list[Fields]:
     messages: list[Fields] = []
     for message in given:
         role = message["role"]
-        last = messages[-1]["role"] if messages else None
-        if role == "system" and last not in (None, "system"):
-            role = "tool" if last == "tool" else "user"
+        last_role = messages[-1]["role"] if messages else None
+        if role == "system" and last_role not in (None, "system"):
+            role = "tool" if last_role == "tool" else "user"
             text = f"<system-reminder>\n{message['content']}\n</system-reminder>"
             message = {"role": role, "content": text}
-        if role == last != "assistant" and "tool_call_id" not in message:
+        can_merge = role != "assistant" and "tool_call_id" not in message
+        if role == last_role and can_merge:
             messages[-1]["content"] += f"\n\n{message['content']}"
-        elif role == "tool" and last == "user" and len(messages) > 1:
+        elif role == "tool" and last_role == "user" and len(messages) > 1:
             messages.insert(-1, message)
         else:
             messages.append(message)
@@ -99,10 +102,12 @@ def mend(messages: list[Fields]) -> None:
         content = message.get("content")
         calls = message.get("tool_calls")
         if isinstance(content, list) and not all(_is_text(part) for part in content):
-            is_new = message.get("role") == "user" and number == len(messages) - 1
-            is_new = is_question(messages[-2:-1], is_new)
+            is_last = message.get("role") == "user" and number == len(messages) - 1
+            is_new = is_question(before=messages[-2:-1], is_last=is_last)
             message["content"] = text_of(content, "content", is_question=is_new)
-        for call in calls if isinstance(calls, list) else ():
+        if not isinstance(calls, list):
+            continue
+        for call in calls:
             function = call.get("function") if isinstance(call, dict) else None
             if isinstance(function, dict) and isinstance(function.get("arguments"), str):
                 function["arguments"] = _arguments(function["arguments"])
@@ -116,7 +121,9 @@ def _arguments(text: str) -> str:
     with suppress(ValueError):
         if isinstance(from_json(text, allow_inf_nan=False), dict):
             return text
-    return to_json({"invalid_arguments": text} if text.strip() else {}).decode()
+    if not text.strip():
+        return "{}"
+    return to_json({"invalid_arguments": text}).decode()
 
 
 def string_of(fields: Mapping[str, Any], name: str, place: str) -> str:

@@ -61,18 +61,24 @@ class LeaseMonitor:
             self._withhold(now)
 
     def _withhold(self, now: int) -> None:
+        """Mark the servers whose GPUs are leased now or within DRAIN_SECONDS."""
         uncertain = []
         for cluster_id, gpu_count in self._gpu_counts.items():
             leased: set[GpuId] = set()
             for epoch in {epoch_at(now), epoch_at(now + DRAIN_SECONDS)}:
-                leased.update(*assign_gpus(self._book.leases_in(cluster_id), epoch).values())
+                gpus_by_lease = assign_gpus(self._book.leases_in(cluster_id), epoch)
+                leased.update(*gpus_by_lease.values())
+            is_fully_leased = len(leased) >= gpu_count
             servers = self._fleet.servers(cluster_id)
             for server in servers:
-                is_leased = len(leased) >= gpu_count or not leased.isdisjoint(server.gpu_ids)
+                is_leased = is_fully_leased or not leased.isdisjoint(server.gpu_ids)
                 if is_leased != server.is_leased:
                     _log.info("server", host=server.host, cluster=cluster_id, leased=is_leased)
                 server.is_leased = is_leased
-            if leased and any(not server.gpu_ids and not server.is_leased for server in servers):
+            uses_unknown_gpus = any(
+                not server.gpu_ids and not server.is_leased for server in servers
+            )
+            if leased and uses_unknown_gpus:
                 uncertain.append(cluster_id)
         if uncertain and uncertain != self.uncertain:
             _log.warning("the fleet file does not say which GPUs are used", clusters=uncertain)

@@ -102,7 +102,10 @@ class _Choice:
     def __init__(self, prompt: int, count: CountTokens | None) -> None:
         self.prompt = prompt
         self.count = count
-        self.calls = self.pieces = self.chars = self.bytes = 0
+        self.calls = 0
+        self.pieces = 0
+        self.chars = 0
+        self.bytes = 0
         self.texts: dict[str, list[str]] = {}
         # The sum over the pieces, each tokenized separately.
         self.counted = 0
@@ -114,7 +117,8 @@ class _Choice:
         if texts:
             self.pieces += 1
         for kind, text in texts:
-            self.has_reasoning = self.has_reasoning or kind.startswith("reasoning")
+            if not self.has_reasoning:
+                self.has_reasoning = kind.startswith("reasoning")
             self.chars += len(text)
             self.bytes += len(text.encode())
             if self.count is not None:
@@ -124,10 +128,16 @@ class _Choice:
     def textless(self, has_tools: bool) -> int:
         """Return an upper bound on the output tokens that have no text, such as tool call
         markup."""
-        # A call that the token limit cuts before its name is not reported.
-        calls = self.calls + (has_tools and self.finish_reason == "length")
-        end = self.finish_reason == "stop" and self.bytes > 0
-        return calls * TOOL_CALL_TOKENS + self.has_reasoning * _REASONING_TOKENS + end
+        tokens = self.calls * TOOL_CALL_TOKENS
+        if has_tools and self.finish_reason == "length":
+            # A call that the token limit cuts before its name is not reported.
+            tokens += TOOL_CALL_TOKENS
+        if self.has_reasoning:
+            tokens += _REASONING_TOKENS
+        if self.finish_reason == "stop" and self.bytes > 0:
+            # One token marks the end of the answer.
+            tokens += 1
+        return tokens
 
     def so_far(self) -> int:
         """Quickly estimate the tokens so far. Without a tokenizer the estimate is low, but at least
@@ -246,18 +256,23 @@ class Meter:
         self._total = None
         found: list[_Choice] = []
         choices = answer.get("choices")
-        shapes = [c for c in choices if isinstance(c, Mapping)] if isinstance(choices, list) else []
+        if not isinstance(choices, list):
+            return found
+        shapes = [shape for shape in choices if isinstance(shape, Mapping)]
         # When vLLM and SGLang shut down, they end answers this way, with status 200 and no error.
         if any(shape.get("finish_reason") == "abort" for shape in shapes):
             raise UpstreamUnavailable("the model's server aborted the answer")
         for shape in shapes:
             index = shape.get("index")
-            choice = self._choice(index if type(index) is int else 0)
+            if type(index) is not int:
+                index = 0
+            choice = self._choice(index)
             texts = output_texts(shape)
             choice.add(texts)
             if self._has_tools:
                 choice.calls += begun_calls(shape)
-            self.has_begun = self.has_begun or bool(texts)
+            if texts:
+                self.has_begun = True
             found.append(choice)
             if shape.get("finish_reason"):
                 choice.finish_reason = shape["finish_reason"]
@@ -274,7 +289,10 @@ class Meter:
     def _report(self, usage: Usage, choices: list[_Choice]) -> None:
         """Record the usage that the server reported for these choices together. Zeros are ignored,
         because Ollama reports zeros until its last event."""
-        first, *others = choices or [self._choice(0)]
+        if not choices:
+            choices = [self._choice(0)]
+        # The first choice gets the whole usage, so that the sum over all choices is right.
+        first, *others = choices
         if usage.input:
             self._inputs |= {choice.prompt: 0 for choice in others}
             self._inputs[first.prompt] = usage.input
@@ -287,9 +305,11 @@ class Meter:
     @property
     def is_complete(self) -> bool:
         """Whether all choices that have begun are finished."""
-        return self._is_whole or (
-            bool(self._choices) and all(choice.finish_reason for choice in self._choices.values())
-        )
+        if self._is_whole:
+            return True
+        if not self._choices:
+            return False
+        return all(choice.finish_reason for choice in self._choices.values())
 
     def so_far(self) -> Usage:
         """Estimate the usage so far, for an interim receipt while the answer streams."""
@@ -305,28 +325,40 @@ class Meter:
         if not self.has_begun and not self.is_complete:
             # A failed request costs nothing, even if the server has read the prompt.
             return Usage(0, 0)
-        output = limit = 0
+        output = 0
+        limit = 0
         for choice in self._choices.values():
-            tokens = tokens_of(choice)
-            output += tokens if choice.reported is None else choice.reported
-            limit += tokens if self._count else choice.bytes + choice.textless(self._has_tools)
+            counted = tokens_of(choice)
+            if choice.reported is None:
+                output += counted
+            else:
+                output += choice.reported
+            if self._count is None:
+                limit += choice.bytes + choice.textless(self._has_tools)
+            else:
+                limit += counted
         if self._may_have_no_text and self._count is None:
             limit = output
-        tokens = self._input()
-        cached = min(sum(self._cached.values()), tokens)
-        return Usage(tokens, min(output, limit, self._max_usage.output), cached)
+        input_tokens = self._input()
+        output_tokens = min(output, limit, self._max_usage.output)
+        cached_tokens = min(sum(self._cached.values()), input_tokens)
+        return Usage(input_tokens, output_tokens, cached_tokens)
 
     def _input(self) -> int:
+        """Return the server's count of the input, capped by the most that the prompt can have."""
         claimed = sum(self._inputs.values())
         limit = self._max_usage.input
         if any(choice.prompt not in self._inputs for choice in self._choices.values()):
             # The server has not reported the input of every prompt.
             return min(max(claimed, self._counted_prompt()), limit)
         if self._count is not None and claimed > self._counted_prompt():
-            prompt = self._prompt
-            count = self._count
-            texts = prompt.min_tokens(count) if self._is_counted else self._counted_prompt()
-            limit = min(limit, texts + prompt.max_added(count) + self._template_tokens)
+            if self._is_counted:
+                # The server's own count includes the template, so count the texts alone.
+                text_tokens = self._prompt.min_tokens(self._count)
+            else:
+                text_tokens = self._counted_prompt()
+            added_tokens = self._prompt.max_added(self._count) + self._template_tokens
+            limit = min(limit, text_tokens + added_tokens)
         return min(claimed, limit)
 
     def _counted_prompt(self) -> int:

@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections import OrderedDict
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -75,20 +76,23 @@ class ModelInfo:
     async def run(self) -> None:
         while True:
             self._fleet_changed.clear()
-            models = self._fleet.models
-            statements = self._fleet.statements
-            every = {_key(served): served for same in models.values() for served in same}
-            stated = {
-                _key(served): served for name in statements for served in models.get(name, ())
-            }
+            distinct = self._distinct(self._fleet.models)
+            with_statement = self._distinct(self._fleet.statements)
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(self._follow(served)) for served in every.values()]
-                tasks += [
-                    group.create_task(self._follow_weights(served)) for served in stated.values()
-                ]
+                tasks = [group.create_task(self._follow(served)) for served in distinct]
+                for served in with_statement:
+                    tasks.append(group.create_task(self._follow_weights(served)))
                 await self._fleet_changed.wait()
                 for task in tasks:
                     task.cancel()
+
+    def _distinct(self, names: Iterable[str]) -> list[ServedModel]:
+        """List the models with these public names, once for each server and server-side name."""
+        found = {}
+        for name in names:
+            for served in self._fleet.models.get(name, ()):
+                found[_key(served)] = served
+        return list(found.values())
 
     def follow_new_fleet(self) -> None:
         """Query the servers again, because the fleet has changed."""
@@ -106,8 +110,10 @@ class ModelInfo:
         """The most tokens of a prompt and its answer together; None if unknown. For a model that
         Ollama has not loaded yet, this is an upper bound.
         """
-        known = self._known.get(_key(served))
-        return None if known is None else known.context_tokens or known.trained_tokens
+        report = self._known.get(_key(served))
+        if report is None:
+            return None
+        return report.context_tokens or report.trained_tokens
 
     def runs(self, served: ServedModel, *software: Software) -> bool:
         """Whether the server is known to run one of the programs in `software`."""
@@ -118,14 +124,14 @@ class ModelInfo:
         """If the server is Ollama, check that the prompt fits into the model's context. Ollama
         would silently truncate a longer prompt. Raises UpstreamAnswered if the prompt is too long.
         Can also raise UpstreamUnavailable."""
-        known = self._known.get(_key(served))
-        if known is None or known.software is not Software.OLLAMA:
+        report = self._known.get(_key(served))
+        if report is None or report.software is not Software.OLLAMA:
             return
-        is_short = request.max_input + known.preamble_bytes < (known.context_tokens or 0)
+        is_short = request.max_input + report.preamble_bytes < (report.context_tokens or 0)
         if is_short or request.endpoint is Endpoint.EMBEDDINGS:
             return
         status, answer = await self._ask_ollama(served, request)
-        if known.context_tokens is None:
+        if report.context_tokens is None:
             # The model is loaded now.
             await self._learn(served)
         reason = str(field(answer, "error"))
@@ -138,7 +144,8 @@ class ModelInfo:
             return await self.count_input(served, request)
         with suppress(UpstreamUnavailable, TimeoutError):
             async with asyncio.timeout(_LEARN_SECONDS):
-                return number((await self._ask_ollama(served, request))[1], "prompt_eval_count")
+                _, answer = await self._ask_ollama(served, request)
+                return number(answer, "prompt_eval_count")
         return None
 
     async def _ask_ollama(
@@ -180,26 +187,27 @@ class ModelInfo:
     async def _ask(self, served: ServedModel, request: InferenceRequest) -> int | None:
         key = _key(served)
         now = asyncio.get_running_loop().time()
-        known = self._known.get(key)
-        if known is None or now < self._uncounted_until.get(key, 0.0):
+        report = self._known.get(key)
+        if report is None or now < self._uncounted_until.get(key, 0.0):
             return None
         try:
             async with asyncio.timeout(COUNT_SECONDS):
-                return await self._count(known.software, served, request)
+                return await self._count(report.software, served, request)
         except (UpstreamUnavailable, TimeoutError):
             self._uncounted_until[key] = now + _RETRY_SECONDS
             return None
 
     async def _follow(self, served: ServedModel) -> None:
+        """Keep a model's report up to date. Probe the model's kind if the report omits it."""
         while True:
             try:
-                known = await self._learn(served)
-                if known is not None and known.kind is None:
+                report = await self._learn(served)
+                if report is not None and report.kind is None:
                     async with asyncio.timeout(_PROBE_SECONDS):
                         ask = partial(self._upstreams.ask, served.upstream)
                         kind = await probe_kind(ask, served.upstream_model)
-                    self._known[_key(served)] = replace(known, kind=kind)
-                pause = _RETRY_SECONDS if known is None else _REFRESH_SECONDS
+                    self._known[_key(served)] = replace(report, kind=kind)
+                pause = _RETRY_SECONDS if report is None else _REFRESH_SECONDS
             except (UpstreamUnavailable, TimeoutError):
                 pause = _UNREACHABLE_SECONDS
             await asyncio.sleep(pause)

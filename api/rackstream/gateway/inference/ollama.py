@@ -41,18 +41,17 @@ def count_question(request: InferenceRequest, model: str) -> tuple[str, bytes] |
 def _messages(message: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
     """Convert an OpenAI message to Ollama messages, one for each content part."""
     content = message.get("content")
-    *first, last = (
-        [part.get("text") for part in content]
-        if content and isinstance(content, list)
-        else [content]
-    )
-    for text in first:
+    texts = [content]
+    if content and isinstance(content, list):
+        texts = [part.get("text") for part in content]
+    *earlier, last = texts
+    for text in earlier:
         yield {"role": message["role"], "content": text}
-    calls = [
-        {"function": {"name": function["name"], "arguments": from_json(function["arguments"])}}
-        for call in message.get("tool_calls") or ()
-        for function in [call["function"]]
-    ]
+    calls = []
+    for call in message.get("tool_calls") or ():
+        name = call["function"]["name"]
+        arguments = from_json(call["function"]["arguments"])
+        calls.append({"function": {"name": name, "arguments": arguments}})
     yield {
         "role": message["role"],
         "content": last or "",

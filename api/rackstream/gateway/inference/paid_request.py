@@ -22,6 +22,7 @@ import structlog
 from pydantic_core import to_json
 
 from rackstream.clock import Clock
+from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.errors import Malformed, UpstreamUnavailable
 from rackstream.features.payments.model_servers import Kind, Software, probe
@@ -122,7 +123,8 @@ class PaidInference:
         Returns a copy of the request with `template_tokens` set, and with `counted_input` if the
         server counted. Raises UpstreamAnswered if a chat is too long for every server.
         """
-        if template_tokens := max(choice.served.template_tokens for choice in choices):
+        template_tokens = max(choice.served.template_tokens for choice in choices)
+        if template_tokens:
             request = replace(request, template_tokens=template_tokens)
         context_tokens = self.model_info.context_tokens(choices[0].served)
         # If `max_tokens` may not fit beside the prompt, the exact count is needed to lower it.
@@ -136,6 +138,7 @@ class PaidInference:
         if counted is None:
             return request
         if request.endpoint is Endpoint.CHAT and not request.fields.get("truncate_prompt_tokens"):
+            # A context of unknown length is assumed to fit.
             longest = max(
                 self.model_info.context_tokens(choice.served) or counted for choice in choices
             )
@@ -151,7 +154,7 @@ class PaidInference:
         served = self.choices(request, regions)[0].served
         if counted := await self.model_info.count_input(served, request):
             return counted
-        count = served.count or (lambda text: len(text.encode()) // _BYTES_PER_TOKEN)
+        count = served.count or _estimate_tokens
         return request.prompt.max_tokens(count) + served.template_tokens
 
     async def serve(
@@ -196,19 +199,22 @@ class PaidInference:
         payment: RequestPayment,
         is_too_late: Callable[[], bool],
     ) -> WholeAnswer | StreamedAnswer:
-        left = self._candidates(request, choices, payment)
+        """Try one server after another, until one begins a successful answer."""
+        untried = self._candidates(request, choices, payment)
         salt = self.salts.of(payment.payer, request.client_salt)
-        prompt = checksums_of(request, salt) if len(left) > 1 else None
+        checksums = checksums_of(request, salt) if len(untried) > 1 else None
         busy: list[Upstream] = []
 
         def is_movable() -> bool:
-            return any(server.takes_requests for server in left)
+            return any(server.takes_requests for server in untried)
 
-        while any(server.state is not ServerState.DOWN for server in left):
-            chosen = self.router.choose(left.values(), prompt)
-            server = await self.slots.take([chosen] if chosen else [*left], payment.payer)
-            self.router.remember(server, prompt)
-            choice = left.pop(server)
+        while any(server.state is not ServerState.DOWN for server in untried):
+            chosen = self.router.choose(untried.values(), checksums)
+            # If no server has a free slot, wait for any of them.
+            acceptable = [chosen] if chosen else list(untried)
+            server = await self.slots.take(acceptable, payment.payer)
+            self.router.remember(server, checksums)
+            choice = untried.pop(server)
             begun = None
             try:
                 begun = await self._begin_at(
@@ -276,6 +282,7 @@ class PaidInference:
         salt: str,
         is_movable: Callable[[], bool],
     ) -> WholeAnswer | StreamedAnswer:
+        """Send the request to one server. Return its whole answer, or the stream it has begun."""
         served = choice.served
         if self.model_info.runs(served, Software.OLLAMA):
             async with served.upstream.interruptible(is_movable):
@@ -283,7 +290,7 @@ class PaidInference:
         length = self._length(request, served)
         price = choice.price
         if length.cost(request, price, price).least_usd6 > payment.held_usd6:
-            # An x402 payment for an offer from before the price rose.
+            # The price has risen since the offer that this x402 payment accepted.
             price = choice.lowest_price
         tokens = length.output_tokens(request, price, payment.held_usd6)
         max_usage = request.max_usage(tokens)
@@ -308,22 +315,7 @@ class PaidInference:
                 has_tools=bool(request.fields.get("tools")),
                 template_tokens=served.template_tokens,
             )
-            receipt = Receipt(
-                id=payment.receipt_id(),
-                gateway=self.gateway,
-                payer=payment.payer,
-                key=payment.key,
-                promised_usd6=payment.promised_usd6,
-                cluster_id=served.cluster_id,
-                model=request.model,
-                request_hash=Digest(hashlib.sha256(request.body).digest()),
-                answer_hash=Digest(bytes(32)),
-                input_tokens=0,
-                output_tokens=0,
-                price=price,
-                charge_usd6=0,
-                served_at=self.clock.now(),
-            )
+            receipt = self._uncharged_receipt(request, served, payment, price=price)
             answer_format = request.answer_format(receipt.id, receipt.served_at)
             if request.is_stream:
                 await payment.begin(work)
@@ -349,13 +341,39 @@ class PaidInference:
         body = answer_format.whole(body, meter.total())
         await payment.begin(work)
         answer_hash = Digest(hashlib.sha256(body).digest())
-        return WholeAnswer(
-            body,
-            answer.content_type,
-            charged(
-                receipt, meter.total(), served.quote.cached_input, answer_hash, self.clock.now()
-            ),
-            meter.is_overclaimed(),
+        receipt = charged(
+            receipt,
+            meter.total(),
+            cached_price=served.quote.cached_input,
+            answer_hash=answer_hash,
+            now=self.clock.now(),
+        )
+        return WholeAnswer(body, answer.content_type, receipt, meter.is_overclaimed())
+
+    def _uncharged_receipt(
+        self,
+        request: InferenceRequest,
+        served: ServedModel,
+        payment: RequestPayment,
+        *,
+        price: Price,
+    ) -> Receipt:
+        """Start a request's receipt. `charged` adds the usage and the answer's hash later."""
+        return Receipt(
+            id=payment.receipt_id(),
+            gateway=self.gateway,
+            payer=payment.payer,
+            key=payment.key,
+            promised_usd6=payment.promised_usd6,
+            cluster_id=served.cluster_id,
+            model=request.model,
+            request_hash=Digest(hashlib.sha256(request.body).digest()),
+            answer_hash=Digest(bytes(32)),
+            input_tokens=0,
+            output_tokens=0,
+            price=price,
+            charge_usd6=0,
+            served_at=self.clock.now(),
         )
 
     async def _post(
@@ -391,15 +409,15 @@ class PaidInference:
         model = served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS and info.runs(served, Software.OLLAMA):
             return ollama.EMBED_PATH, ollama.embed_question(request, model)
-        # These servers accept any limit. Without one, they may write past the context's end.
-        may_shift = info.runs(served, Software.OLLAMA, Software.LLAMA_CPP)
-        limit = length.max_tokens(
-            request, tokens, None if may_shift else info.context_tokens(served)
-        )
+        if info.runs(served, Software.OLLAMA, Software.LLAMA_CPP):
+            # These servers accept any limit. Without one, they may write past the context's end.
+            context_tokens = None
+        else:
+            context_tokens = info.context_tokens(served)
+        limit = length.max_tokens(request, tokens, context_tokens)
         is_counted = served.count is not None
-        return request.endpoint, request.for_upstream(
-            model, max_tokens=limit, is_counted=is_counted, salt=salt
-        )
+        body = request.for_upstream(model, max_tokens=limit, is_counted=is_counted, salt=salt)
+        return request.endpoint, body
 
     def _probe(self, request: InferenceRequest, served: ServedModel) -> tuple[str, bytes]:
         """Build the path and body of a minimal request that tests whether the server works."""
@@ -410,3 +428,7 @@ class PaidInference:
         if request.endpoint is Endpoint.COMPLETIONS:
             return request.endpoint, to_json({"model": model, "prompt": "a", "max_tokens": 1})
         return probe(Kind.CHAT, model)
+
+
+def _estimate_tokens(text: str) -> int:
+    return len(text.encode()) // _BYTES_PER_TOKEN

@@ -210,8 +210,9 @@ class InferenceRequest:
 
     def __post_init__(self) -> None:
         limit = self.prompt.max_tokens() + self.template_tokens
-        counted = limit if self.counted_input is None else self.counted_input
-        object.__setattr__(self, "max_input", min(counted, limit))
+        if self.counted_input is not None:
+            limit = min(self.counted_input, limit)
+        object.__setattr__(self, "max_input", limit)
 
     @classmethod
     def parse(cls, endpoint: Endpoint, body: bytes) -> InferenceRequest:
@@ -241,7 +242,7 @@ class InferenceRequest:
         options = fields.get("stream_options") or {}
         if not isinstance(options, dict):
             raise Malformed("stream_options", options, "an object")
-        n = 1
+        answers_per_prompt = 1
         given = fields.get(_PROMPTS[endpoint])
         parts, prompts = _parts(endpoint, given)
         max_tokens: int | None
@@ -251,16 +252,13 @@ class InferenceRequest:
             answers = 1
             max_tokens = 0
         else:
-            n = _number(fields, ("n",), MAX_ANSWERS) or 1
-            answers = prompts * n
+            answers_per_prompt = _number(fields, ("n",), MAX_ANSWERS) or 1
+            answers = prompts * answers_per_prompt
             if answers > MAX_ANSWERS:
                 raise Oversized("answers", answers, MAX_ANSWERS)
             if fields.get("best_of") not in (None, 1):
                 raise Incoherent("best_of is not supported", value=fields["best_of"])
-            limits = ("max_completion_tokens", "max_tokens")
-            only_reads = is_message and fields["max_tokens"] == 0
-            max_tokens = 0 if only_reads else _number(fields, limits, 2**63 - 1)
-            max_tokens = max_tokens and min(max_tokens, MAX_OUTPUT_TOKENS)
+            max_tokens = _output_limit(fields, is_message=is_message)
             for name in ("logprobs", "top_logprobs"):
                 if fields.get(name) not in (None, False, True):
                     parse_uint(fields[name], name, _MAX_LOGPROBS)
@@ -274,7 +272,7 @@ class InferenceRequest:
             max_tokens=max_tokens,
             answers=answers,
             wants_usage=bool(options.get("include_usage")),
-            prompt=_prompt(parts, context, n),
+            prompt=_prompt(parts, context, answers_per_prompt),
             fields=fields,
             response=response,
             is_message=is_message,
@@ -293,7 +291,11 @@ class InferenceRequest:
             prefill = last["content"] if last["role"] == "assistant" else ""
             tokens = self.counted_input or max(self.prompt.min_tokens(None), 1)
             return MessageWriter(
-                self.model, receipt_id.hex(), prefill, tokens, is_empty=self.max_tokens == 0
+                model=self.model,
+                receipt_id=receipt_id.hex(),
+                prefill=prefill,
+                input_tokens=tokens,
+                is_empty=self.max_tokens == 0,
             )
         if self.response is not None:
             return ResponseWriter(self.response, receipt_id.hex(), now)
@@ -357,11 +359,23 @@ def _parts(endpoint: Endpoint, given: object) -> tuple[list[Any], int]:
             mend(given)
         return given, 1
     if type(given[0]) is int:
+        # A list of token ids is a single prompt.
         return [given], 1
     maximum = MAX_ANSWERS if endpoint is Endpoint.COMPLETIONS else MAX_MESSAGES
     if len(given) > maximum:
         raise Oversized(f"entries of {name}", len(given), maximum)
     return given, len(given)
+
+
+def _output_limit(fields: Mapping[str, Any], *, is_message: bool) -> int | None:
+    """Parse the customer's limit on an answer's tokens; None if there is no limit."""
+    if is_message and fields["max_tokens"] == 0:
+        # In Anthropic's API, such a request only fills the server's cache.
+        return 0
+    limit = _number(fields, ("max_completion_tokens", "max_tokens"), 2**63 - 1)
+    if limit is None:
+        return None
+    return min(limit, MAX_OUTPUT_TOKENS)
 
 
 def _require_priced(fields: Mapping[str, Any]) -> None:
@@ -391,7 +405,9 @@ def _prompt(parts: list[Any], context: list[str], answers: int) -> Prompt:
             texts += _message(part)
         else:
             raise Malformed("prompt", part, "texts, token ids or messages")
-    return Prompt(tuple(texts), ids, len(parts), answers, tuple(context))
+    return Prompt(
+        texts=tuple(texts), ids=ids, messages=len(parts), answers=answers, context=tuple(context)
+    )
 
 
 def _message(message: Mapping[str, Any]) -> list[str]:

@@ -51,19 +51,25 @@ def checksums_of(request: InferenceRequest, salt: str) -> Checksums | None:
     if not parts or request.endpoint is Endpoint.EMBEDDINGS:
         return None
     cache = hash((salt, request.model))
-    size = checksum = 0
+    size = 0
+    checksum = 0
     found = []
-    for part in ("".join(parts[:-_MAX_NEW_PARTS]), *parts[-_MAX_NEW_PARTS:]):
+    older_text = "".join(parts[:-_MAX_NEW_PARTS])
+    for part in (older_text, *parts[-_MAX_NEW_PARTS:]):
         data = part.encode()
         size += len(data)
         checksum = crc32(data, checksum)
         found.append(hash((cache, size, checksum)))
-    return Checksums(found[-1], found if size >= _MIN_REPEATED_BYTES else found[:-1])
+    whole = found[-1]
+    if size < _MIN_REPEATED_BYTES:
+        # A repeat of a short prompt does not count as its continuation.
+        found.pop()
+    return Checksums(whole, found)
 
 
 class Router:
     def __init__(self) -> None:
-        # By a prompt's checksum; the oldest first.
+        # Maps each prompt's checksum to its server, oldest first.
         self._servers: OrderedDict[int, Upstream] = OrderedDict()
         self._turns = count(1)
 
@@ -74,7 +80,8 @@ class Router:
             return None
         best = min(free, key=Choice.rank)
         equals = [choice.served.upstream for choice in free if choice.is_as_good_as(best)]
-        for checksum in reversed(prompt.prefixes if prompt else ()):
+        prefixes = prompt.prefixes if prompt else ()
+        for checksum in reversed(prefixes):
             earlier = self._servers.get(checksum)
             if earlier is not None and earlier in equals and not _is_overloaded(earlier, equals):
                 return earlier

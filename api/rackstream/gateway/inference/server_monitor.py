@@ -41,7 +41,7 @@ _SEPARATE_ENGINES: Final = (Software.VLLM, Software.TGI)
 
 @dataclass(slots=True)
 class _Watch:
-    """What the earlier checks of one server found. Times are on the event loop's clock."""
+    """The results of one server's earlier checks. Times are on the event loop's clock."""
 
     answered_at: float
     up_at: float
@@ -96,6 +96,7 @@ class ServerMonitor:
         self.slots.reconsider(server)
 
     async def _check(self, served: ServedModel, watch: _Watch) -> ServerState:
+        """Ask a server for its models, and return its new state. See the module's table."""
         server = served.upstream
         reply = await self.upstreams.check(server, "/v1/models", None, seconds=self.silent_seconds)
         if reply is Reply.ANSWERED:
@@ -110,6 +111,7 @@ class ServerMonitor:
         return ServerState.STALLED if may_be_working else ServerState.DOWN
 
     async def _check_engine(self, served: ServedModel, watch: _Watch) -> ServerState:
+        """Return the state of a server that answers HTTP requests, but whose engine may hang."""
         server = served.upstream
         report = self.model_info.report(served)
         if report is None or report.software not in _SEPARATE_ENGINES:
@@ -119,8 +121,8 @@ class ServerMonitor:
         has_paused = should_write and _now() > server.active_at + CHECK_SECONDS
         if not has_paused and server.state is not ServerState.STALLED:
             return ServerState.UP
-        test = probe(report.kind or Kind.CHAT, served.upstream_model)
-        reply = await self.upstreams.check(server, *test, seconds=self.silent_seconds)
+        path, body = probe(report.kind or Kind.CHAT, served.upstream_model)
+        reply = await self.upstreams.check(server, path, body, seconds=self.silent_seconds)
         if reply is not Reply.SILENT:
             return ServerState.UP
         if _now() > max(watch.up_at, server.active_at) + self.first_byte_seconds:

@@ -57,15 +57,17 @@ class Slots:
         try:
             await asyncio.wait([waiter.slot], timeout=self._max_seconds)
         except asyncio.CancelledError:
-            if waiter.slot.done() and (given := waiter.slot.result()) is not None:
-                self.release(given)
+            granted = waiter.slot.result() if waiter.slot.done() else None
+            if granted is not None:
+                self.release(granted)
             raise
         finally:
             if not waiter.slot.done():
                 self._end(payer, waiter, None)
-        if (given := waiter.slot.result()) is None:
+        granted = waiter.slot.result()
+        if granted is None:
             raise _unavailable(servers)
-        return given
+        return granted
 
     def reject_if_configured(self, busy: Sequence[Upstream]) -> None:
         """Raise Overloaded if the operator wants busy servers to cause status 429."""
@@ -98,9 +100,14 @@ class Slots:
         self._hand_out(server)
 
     def _hand_out(self, server: Upstream) -> None:
-        while server.has_room and (found := self._next(server)):
+        """Give a server's free slots to the waiting requests."""
+        while server.has_room:
+            found = self._next(server)
+            if found is None:
+                return
             payer, waiter = found
             server.in_flight += 1
+            # The payer has had its turn, and moves to the end.
             self._queues[payer] = self._queues.pop(payer)
             self._end(payer, waiter, server)
 
@@ -112,10 +119,13 @@ class Slots:
         return None
 
     def _make_room(self, payer: Address) -> None:
+        """If the queue is full, drop a request of a busier payer, or raise UpstreamUnavailable."""
         if self.waiting < self._max_waiting:
             return
         busiest = max(self._queues, key=lambda key: len(self._queues[key]), default=payer)
-        if len(self._queues.get(busiest, ())) <= len(self._queues.get(payer, ())) + 1:
+        longest_queue = self._queues.get(busiest, ())
+        own_queue = self._queues.get(payer, ())
+        if len(longest_queue) <= len(own_queue) + 1:
             raise _busy()
         self._end(busiest, self._queues[busiest][-1], None)
 

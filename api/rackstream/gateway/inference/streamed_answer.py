@@ -84,16 +84,15 @@ class StreamedAnswer:
                 is_over = reading.done()
                 piece, error = self._take()
                 if is_over or error is not None:
-                    # The client gets the error as the last event. What was sent before it stays
-                    # charged.
-                    error = error or self._failure(reading)
+                    # The client gets the error as the last event. Earlier output stays charged.
+                    if error is None:
+                        error = self._failure(reading)
                     self._is_whole = error is None
                     usage = self._meter.total()
-                    piece += (
-                        self._format.end(usage)
-                        if error is None
-                        else self._format.failure(error, usage)
-                    )
+                    if error is None:
+                        piece += self._format.end(usage)
+                    else:
+                        piece += self._format.failure(error, usage)
                     self._hash.update(piece)
                     await self._end()
                     yield piece
@@ -132,7 +131,8 @@ class StreamedAnswer:
         """Return the error that cut the stream short, or None if the answer is complete. An answer
         can be complete even if the server never sent the closing `[DONE]` event."""
         error = reading.exception()
-        if self._meter.is_complete or (error is None and reading.result()):
+        has_closing_event = error is None and reading.result()
+        if self._meter.is_complete or has_closing_event:
             return None
         return error or UpstreamUnavailable("the model's server ended the answer early")
 
@@ -192,8 +192,10 @@ class StreamedAnswer:
             self._answer.close()
 
     async def _complete_input(self) -> None:
+        """Ask the server for the input's tokens, if the stream ended before reporting them."""
         if self._final_write is None and self._count_input and self._meter.lacks_input:
-            self._meter.take_input(await self._count_input() or 0)
+            tokens = await self._count_input()
+            self._meter.take_input(tokens or 0)
 
 
 def charged(

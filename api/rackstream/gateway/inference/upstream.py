@@ -320,7 +320,10 @@ class Upstreams:
             try:
                 answer = await self._begin(upstream, path, body, is_stream)
             except UpstreamRefused as error:
-                if not (error.suspected and probe and await self._answers(upstream, *probe())):
+                if error.suspected is None or probe is None:
+                    raise
+                server_works = await self._answers(upstream, *probe())
+                if not server_works:
                     raise
                 answer = await self._repeat(upstream, path, body, is_stream)
         except UpstreamRefused as error:
@@ -336,6 +339,7 @@ class Upstreams:
     async def _repeat(
         self, upstream: Upstream, path: str, body: bytes, is_stream: bool
     ) -> UpstreamResponse:
+        """Resend a request to a server that works. If it fails again, the request is at fault."""
         try:
             return await self._begin(upstream, path, body, is_stream)
         except UpstreamRefused as error:
@@ -346,7 +350,8 @@ class Upstreams:
     async def _answers(self, upstream: Upstream, path: str, body: bytes) -> bool:
         with suppress(UpstreamUnavailable, TimeoutError):
             async with asyncio.timeout(_PROBE_SECONDS):
-                return (await self.ask(upstream, path, body))[0] == 200
+                status, _ = await self.ask(upstream, path, body)
+                return status == 200
         return False
 
     async def _begin(
@@ -425,7 +430,8 @@ class Upstreams:
 
     async def close(self) -> None:
         while self._pools:
-            self._pools.popitem()[1].close()
+            _, pool = self._pools.popitem()
+            pool.close()
 
     def _send(self, upstream: Upstream, path: str, body: bytes | None) -> Awaitable[Response]:
         """Send a POST request with `body`, or a GET request if there is no body."""
@@ -436,7 +442,8 @@ class Upstreams:
         headers = {**pool.origin.headers, b"accept": b"*/*", b"content-type": _JSON}
         for name, value in upstream.headers.items():
             headers[name.encode()] = value.encode()
-        return pool.request("GET" if body is None else "POST", path, headers.items(), body or b"")
+        method = "GET" if body is None else "POST"
+        return pool.request(method, path, headers.items(), body or b"")
 
 
 def _refusal(status: int, body: bytes) -> UpstreamAnswered | UpstreamRefused:

@@ -67,25 +67,26 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
                 "account",
                 f"{setup.account} signs receipts, and collects payments at its own gas cost",
             )
-            is_chain_there = False
+            working_client = None
             async for finding in chain.nodes(client, _PREFIX):
-                is_chain_there = is_chain_there or finding.verdict is Verdict.GOOD
+                if finding.verdict is Verdict.GOOD:
+                    working_client = client
                 yield finding
-            if is_chain_there:
+            if working_client is not None:
                 async for finding in _on_chain(setup, client):
                     yield finding
             is_running, finding = await host.port(http, setup.settings, setup.account, _SERVICE)
             yield finding
             async for finding in host.database(
-                setup.settings,
-                client if is_chain_there else None,
-                setup.account,
-                setup.deployment.contracts["InferencePayments"],
-                _SERVICE,
+                settings=setup.settings,
+                client=working_client,
+                account=setup.account,
+                contract=setup.deployment.contracts["InferencePayments"],
+                service=_SERVICE,
                 is_running=is_running or setup.settings.peer_url is not None,
             ):
                 yield finding
-            async for finding in _fleet(setup, client if is_chain_there else None, http):
+            async for finding in _fleet(setup, working_client, http):
                 yield finding
         finally:
             await client.close()
@@ -100,7 +101,10 @@ async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]
         "blocks": lambda: chain.blocks(client, setup.settings.depth, _PREFIX),
         "signing": lambda: chain.signing(payments, domain),
         "balance": lambda: host.balance(
-            setup.settings, client, setup.account, partial(planned_day, setup.settings.collect_s)
+            settings=setup.settings,
+            client=client,
+            account=setup.account,
+            plan=partial(planned_day, setup.settings.collect_s),
         ),
         "gas": lambda: _gas(setup.settings, client),
         "clock": lambda: chain.clock(client, setup.settings, MAX_CLOCK_LAG_SECONDS),
@@ -121,28 +125,28 @@ async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
             " in dollars if it is worth something",
         )
     gas_cost = GasCost(client, settings.coin_price_usd)
-    least = MinimumAmounts(gas_cost, settings.fixed_collect_least_usd6, settings.x402_least_usd6)
-    await least.refresh()
+    minimums = MinimumAmounts(gas_cost, settings.fixed_collect_least_usd6, settings.x402_least_usd6)
+    await minimums.refresh()
     collection = collection_cost_usd6(gas_cost, USUAL_VOUCHERS)
     x402 = x402_cost_usd6(gas_cost)
-    least_usd6 = least.collection_usd6(USUAL_VOUCHERS)
+    min_usd6 = minimums.collection_usd6(USUAL_VOUCHERS)
     text = (
         f"at ${settings.coin_price_usd:,} for the chain's coin ({_PREFIX}COIN_USD), a collection"
         f" of ten vouchers costs {exact_dollars(collection)} and an x402 payment"
-        f" {exact_dollars(x402)}. Vouchers are collected when {exact_dollars(least_usd6)} are due,"
+        f" {exact_dollars(x402)}. Vouchers are collected when {exact_dollars(min_usd6)} are due,"
         f" or after {settings.collect_within_s:,} s. x402 is offered for requests that can cost"
-        f" {exact_dollars(least.x402_usd6)} or more"
+        f" {exact_dollars(minimums.x402_usd6)} or more"
     )
     problems = []
-    if least_usd6 < collection or least.x402_usd6 < x402:
+    if min_usd6 < collection or minimums.x402_usd6 < x402:
         problems.append("You pay the difference")
-    of_one_payer = collection_cost_usd6(gas_cost, 1)
-    if settings.credit_usd6 < of_one_payer:
+    single_usd6 = collection_cost_usd6(gas_cost, 1)
+    if settings.credit_usd6 < single_usd6:
         problems.append(
             f"A payer may owe {exact_dollars(settings.credit_usd6)}, less than the"
-            f" {exact_dollars(of_one_payer)} of gas to collect it alone. Once that is owed, its"
+            f" {exact_dollars(single_usd6)} of gas to collect it alone. Once that is owed, its"
             " requests are rejected until others owe enough for a collection: set"
-            f" {_PREFIX}CREDIT_USD6 to at least {2 * of_one_payer}"
+            f" {_PREFIX}CREDIT_USD6 to at least {2 * single_usd6}"
         )
     if problems:
         return noted("gas", ". ".join([text, *problems]))
@@ -167,7 +171,7 @@ async def _fleet(
         " all quotes with valid signatures",
     )
     if client is not None:
-        async for finding in _on_chain_of(setup, client, fleet):
+        async for finding in _fleet_on_chain(setup, client, fleet):
             yield finding
     async for finding in check_fleet.servers(fleet, http):
         yield finding
@@ -175,7 +179,9 @@ async def _fleet(
         yield finding
 
 
-async def _on_chain_of(setup: Setup, client: ChainClient, fleet: Fleet) -> AsyncIterator[Finding]:
+async def _fleet_on_chain(
+    setup: Setup, client: ChainClient, fleet: Fleet
+) -> AsyncIterator[Finding]:
     try:
         now = await chain.now(setup.settings, client)
         for findings in (

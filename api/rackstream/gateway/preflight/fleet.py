@@ -196,9 +196,12 @@ async def _server(
     names = listed_names(listed)
     found = [model for model in served_models if await _has(ask, names, model.upstream_model)]
     findings = []
-    if missing := sorted({model.upstream_model for model in served_models if model not in found}):
+    missing = sorted({model.upstream_model for model in served_models if model not in found})
+    if missing:
         text = f"{host} answers but does not list {', '.join(missing)}"
-        findings.append(noted(subject, text + (f"; it has {', '.join(names)}" if names else "")))
+        if names:
+            text += f"; it has {', '.join(names)}"
+        findings.append(noted(subject, text))
     if found:
         served = ", ".join(sorted({model.upstream_model for model in found}))
         findings.append(good(subject, f"{host} serves {served}"))

@@ -33,7 +33,7 @@ class Dollars:
         """Check that nothing is paused or blacklisted, and that the gateway's balance covers one
         day's refunds."""
         try:
-            yield await self._moving()
+            yield await self._transferable()
             async for finding in self._inflow():
                 yield finding
             yield await self._refunds(refund_day_usd6)
@@ -69,11 +69,11 @@ class Dollars:
             return False
         return await self._coin.takes_authorizations()
 
-    async def _moving(self) -> Finding:
+    async def _transferable(self) -> Finding:
         try:
             if await self._coin.is_paused():
                 return bad("stablecoin", f"{self._coin.address} is paused: no payment is possible")
-            for name, address in self._movers().items():
+            for name, address in self._accounts_used().items():
                 if await self._coin.is_blacklisted(address):
                     return bad("stablecoin", f"its issuer has blacklisted {name}, {address}")
         except _UNSUPPORTED:
@@ -85,7 +85,7 @@ class Dollars:
             f"{self._coin.address} is not paused, and no account used here is blacklisted",
         )
 
-    def _movers(self) -> Mapping[str, Address]:
+    def _accounts_used(self) -> Mapping[str, Address]:
         return {
             "InferencePayments": self._payments.address,
             "X402Settler": self._settler.address,
@@ -97,37 +97,37 @@ class Dollars:
         try:
             return await self._coin.is_blacklisted(address)
         except _UNSUPPORTED:
-            # `_moving` reports that the stablecoin has no blacklist.
+            # `_transferable` reports that the stablecoin has no blacklist.
             return False
 
     async def _inflow(self) -> AsyncIterator[Finding]:
         now = (await self._client.block()).time
-        stopped = {
+        paused_until = {
             "deposits and x402 payments are": await self._payments.inflow_paused_until(),
             "income is kept in InferencePayments because payments into clusters' waterfalls are": (
                 await self._waterfall.inflow_paused_until()
             ),
         }
-        for what, until in stopped.items():
+        for subject, until in paused_until.items():
             if now < until:
-                yield noted("inflow", f"{what} paused by the guardian until Unix second {until}")
-        if all(now >= until for until in stopped.values()):
+                yield noted("inflow", f"{subject} paused by the guardian until Unix second {until}")
+        if all(now >= until for until in paused_until.values()):
             yield good("inflow", "deposits and income are not paused")
 
     async def _refunds(self, day_usd6: int) -> Finding:
         """Check that the gateway's balance covers a day's refunds. The gateway refunds the unused
         part of each x402 payment that somebody else settled."""
-        own = await self._coin.balance_of(self._account)
-        has = exact_dollars(own)
+        balance_usd6 = await self._coin.balance_of(self._account)
+        balance = exact_dollars(balance_usd6)
         limit = exact_dollars(day_usd6)
-        text = f"the gateway has {has} for refunds of at most {limit} a day"
+        text = f"the gateway has {balance} for refunds of at most {limit} a day"
         if (delegate := await delegate_of(self._client, self._account)) is not None:
             return noted(
                 "refunds",
                 f"{text}, but its account has delegated to {delegate} (EIP-7702): refunds fail"
                 " unless that contract accepts the key's signatures. Remove the delegation",
             )
-        if own < day_usd6:
+        if balance_usd6 < day_usd6:
             return noted(
                 "refunds", f"{text}; send more to {self._account}, or refunds beyond it are delayed"
             )

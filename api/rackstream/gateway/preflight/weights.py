@@ -32,7 +32,12 @@ async def _compared(
     ask = asker(http, served.upstream.url, served.upstream.headers)
     with suppress(UpstreamUnavailable):
         if reported := await read_weights(ask, served.upstream_model):
-            return _finding(where, reported.words, reported.digest, reported.stated_in(statement))
+            return _finding(
+                where,
+                kind=reported.words,
+                reported=reported.digest,
+                stated=reported.stated_in(statement),
+            )
     return unchecked(
         _SUBJECT,
         f"{where}: not reported. The server does not say which weights it has loaded, so the"
@@ -40,16 +45,16 @@ async def _compared(
     )
 
 
-def _finding(where: str, what: str, reported: str, stated: list[str]) -> Finding:
+def _finding(where: str, kind: str, reported: str, stated: list[str]) -> Finding:
     if reported in stated:
-        return good(_SUBJECT, f"{where}: agree with the owner's statement ({what} {reported})")
+        return good(_SUBJECT, f"{where}: agree with the owner's statement ({kind} {reported})")
     if not stated:
         return noted(
-            _SUBJECT, f"{where}: the owner's statement names no {what}; the server has {reported}"
+            _SUBJECT, f"{where}: the owner's statement names no {kind}; the server has {reported}"
         )
     return noted(
         _SUBJECT,
-        f"{where}: differ from the owner's statement. The server has the {what} {reported}, the"
+        f"{where}: differ from the owner's statement. The server has the {kind} {reported}, the"
         f" statement names {', '.join(stated)}: load the stated weights, or sell the model under"
         " another name",
     )

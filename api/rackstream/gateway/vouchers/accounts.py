@@ -73,7 +73,7 @@ class Accounts:
         # Limited separately, so that unknown payers do not delay known ones.
         self._new_payer_reads = asyncio.Semaphore(_MAX_CONCURRENT_NEW_PAYERS)
         self._new_payers_waiting = 0
-        # A block that was read, the hash of the newest block, and the recent events.
+        # The anchor is a recent block that was read. The search for events starts just before it.
         self._anchor: Block | None = None
         self._last_hash = b""
         self._unchecked: list[Address] = []
@@ -92,7 +92,9 @@ class Accounts:
             raise Busy("another process of the gateway serves this payer; try again")
         async with self._lock_for(payer):
             known = self._channels.get((payer, key))
-            return known if known is not None else await self._open(payer, key)
+            if known is not None:
+                return known
+            return await self._open(payer, key)
 
     async def read(self, payer: Address, key: Address) -> Channel:
         """Read a channel without caching its payer, for a status request."""
@@ -106,7 +108,9 @@ class Accounts:
             return known
         # Its own charges, and those of the payer's cached channels, reduce the balance.
         cached = self._payers.get(payer)
-        channel.payer.channels = [channel, *(cached.channels if cached else ())]
+        channel.payer.channels = [channel]
+        if cached is not None:
+            channel.payer.channels += cached.channels
         return channel
 
     def require_recent_chain(self) -> None:
@@ -121,6 +125,7 @@ class Accounts:
         return await depth_of(self.client, self.confirmations)
 
     async def _open(self, payer: Address, key: Address) -> Channel:
+        """Read a channel, and cache it if it may be able to pay."""
         owner = self._payers.get(payer)
         is_new = owner is None
         if owner is None:
@@ -130,12 +135,12 @@ class Accounts:
         is_kept = False
         try:
             await self._fill(channel)
-            is_kept = channel.limit_usd6 > 0 and (
-                not channel.is_account or owner.balance_usd6 + channel.locked_usd6 > 0
-            )
+            has_money = owner.balance_usd6 + channel.locked_usd6 > 0
+            is_empty_account = channel.is_account and not has_money
+            is_kept = channel.limit_usd6 > 0 and not is_empty_account
             if is_kept and channel.spent_usd6 < channel.collected_usd6:
                 # The database was created after the channel, for example because the old one
-                # was lost. What was collected must have been spent.
+                # was lost. The collected amount must have been spent.
                 await self.store.record_collected(payer, key, channel.collected_usd6)
                 channel.spent_usd6 = channel.collected_usd6
         finally:
@@ -151,12 +156,17 @@ class Accounts:
         return Payer(payer, credit_usd6=self.credit_usd6, lock_above_usd6=self.lock_above_usd6)
 
     async def _read(self, channel: Channel) -> None:
-        place = channel.payer.address, channel.key, self.gateway
-        state = await self.payments.channel(*place)
+        """Read a channel from the chain, and find out how much of its lock is confirmed."""
+        payer = channel.payer.address
+        state = await self.payments.channel(payer, channel.key, self.gateway)
         confirmed = None
-        if state.locked_usd6 and (depth := await self.depth()):
-            newest = (await self.client.block()).number
-            confirmed = await self.payments.channel(*place, block=max(newest - depth, 0))
+        if state.locked_usd6:
+            depth = await self.depth()
+            if depth:
+                newest = (await self.client.block()).number
+                confirmed = await self.payments.channel(
+                    payer, channel.key, self.gateway, block=max(newest - depth, 0)
+                )
         channel.update(state, confirmed)
 
     async def _fill(self, channel: Channel) -> None:
@@ -184,15 +194,15 @@ class Accounts:
         cached = dict(self._channels)
         stored = await self.store.channels(list(cached))
         # Channels that were added during the query were read after it.
-        for place, channel in cached.items():
-            known = stored.get(place)
-            if known is None:
+        for channel_id, channel in cached.items():
+            row = stored.get(channel_id)
+            if row is None:
                 channel.spent_usd6 = channel.collected_usd6
                 continue
-            channel.spent_usd6 = known.spent_usd6
-            if known.promised_usd6 > channel.promised_usd6:
-                channel.promised_usd6 = known.promised_usd6
-                channel.signature = known.signature
+            channel.spent_usd6 = row.spent_usd6
+            if row.promised_usd6 > channel.promised_usd6:
+                channel.promised_usd6 = row.promised_usd6
+                channel.signature = row.signature
 
     async def refresh(self, payer: Address) -> None:
         """Read a payer and its channels from the chain again. Raises Unavailable or ChainError."""
@@ -246,26 +256,40 @@ class Accounts:
         `block`. Recent blocks are read again each time, because a lagging node may omit events."""
         anchor = self._anchor
         lag = await self.client.lag_blocks()
-        concerned = None
         events = {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:
+            # No block near this one was read, so the events cannot tell who is affected.
+            await self.refresh_all(set(self._payers))
             anchor = block
         else:
             first = max(anchor.number + 1 - lag, 0)
             names = list(self.payments.abi.events)
             found = await self.payments.events(names, from_block=first, to_block=block.number)
             events = {event.log: event for event in found}
-            changed = [log for log in events.keys() ^ self._events if log.block_number >= first]
-            is_moving = block.number >= anchor.number + lag
-            # Otherwise a reorganisation has replaced older blocks, and everybody is refreshed.
-            if not is_moving or (await self.client.block(anchor.number)).hash == anchor.hash:
-                known = self._events | events
-                concerned = self.payments.payers_in(known[log] for log in changed)
-            anchor = block if is_moving else anchor
-        await self.refresh_all(set(self._payers) if concerned is None else concerned)
+            changed = self._changed_events(events, first)
+            moves_anchor = block.number >= anchor.number + lag
+            if moves_anchor and await self._is_reorganised(anchor):
+                await self.refresh_all(set(self._payers))
+            else:
+                await self.refresh_all(self.payments.payers_in(changed))
+            if moves_anchor:
+                anchor = block
         self._anchor = anchor
         self._last_hash = block.hash
         self._events = events
+
+    def _changed_events(
+        self, events: dict[Log, DecodedEvent], from_block: int
+    ) -> list[DecodedEvent]:
+        """Return the events that have appeared or vanished since the previous read."""
+        known = self._events | events
+        changed = events.keys() ^ self._events.keys()
+        return [known[log] for log in changed if log.block_number >= from_block]
+
+    async def _is_reorganised(self, block: Block) -> bool:
+        """Whether another block has replaced this one."""
+        current = await self.client.block(block.number)
+        return current.hash != block.hash
 
     def mark_public(self, payer: Address, key: Address) -> None:
         """Treat a channel's vouchers as used, because a collection is about to show them on
@@ -278,42 +302,41 @@ class Accounts:
         """Evict the cached payers that now belong to other processes."""
         self._payers = {payer: cached for payer, cached in self._payers.items() if self.owns(payer)}
         self._channels = {
-            at: cached for at, cached in self._channels.items() if at[0] in self._payers
+            (payer, key): channel
+            for (payer, key), channel in self._channels.items()
+            if payer in self._payers
         }
 
     def large_debts(self, now: int) -> dict[Address, dict[Address, int]]:
         """Return the debts, by payer and key, of payers who have used over half their credit
         limit."""
-        debts = {
-            payer.address: {channel.key: channel.owed_usd6(now) for channel in payer.channels}
-            for payer in self._payers.values()
-        }
-        return {
-            payer: owed
-            for payer, owed in debts.items()
-            if 2 * sum(owed.values()) > self.credit_usd6
-        }
+        debts = {}
+        for payer in self._payers.values():
+            owed = {channel.key: channel.owed_usd6(now) for channel in payer.channels}
+            if 2 * sum(owed.values()) > self.credit_usd6:
+                debts[payer.address] = owed
+        return debts
 
     def lock_totals(self, now: int) -> tuple[int, Mapping[str, int]]:
         """Return the number of cached channels that have locked funds, and the total amount in each
         lock state, in 10⁻⁶ dollars."""
         locked = [channel for channel in self._channels.values() if channel.locked_usd6]
-        states = [channel.locked_by_state(now) for channel in locked]
-        return len(locked), {kind: sum(state[kind] for state in states) for kind in LockState}
+        totals: dict[str, int] = dict.fromkeys(LockState, 0)
+        for channel in locked:
+            for state, amount_usd6 in channel.locked_by_state(now).items():
+                totals[state] += amount_usd6
+        return len(locked), totals
 
     def max_owed_usd6(self, now: int, excluding: Collection[tuple[Address, Address]]) -> int:
         """Return the largest unsecured debt of any payer, ignoring the channels in `excluding`."""
-        return max(
-            (
-                sum(
-                    channel.owed_usd6(now)
-                    for channel in payer.channels
-                    if (payer.address, channel.key) not in excluding
-                )
-                for payer in self._payers.values()
-            ),
-            default=0,
-        )
+        debts = []
+        for payer in self._payers.values():
+            owed_usd6 = 0
+            for channel in payer.channels:
+                if (payer.address, channel.key) not in excluding:
+                    owed_usd6 += channel.owed_usd6(now)
+            debts.append(owed_usd6)
+        return max(debts, default=0)
 
     def _lock_for(self, payer: Address) -> asyncio.Lock:
         lock = self._locks.get(payer)

@@ -87,7 +87,8 @@ class Bill:
         parts = [(places[work], amount) for work, amount in self.parts]
         if len(parts) == 1 and self.voucher.cumulative_usd6 == self.collected_usd6 + self.due_usd6:
             # If the voucher's whole amount is due, use the shorter and cheaper encoding.
-            return pack_voucher(self.voucher, parts[0][0])
+            work_index, _ = parts[0]
+            return pack_voucher(self.voucher, work_index)
         return pack_voucher(self.voucher, Split(self.collected_usd6, parts))
 
     def to_json(self) -> dict[str, Any]:
@@ -139,7 +140,8 @@ class Collector:
 
     def __post_init__(self) -> None:
         self._max_channels = MAX_CHANNELS
-        self._is_batch_rejected = self._has_written_off = False
+        self._is_batch_rejected = False
+        self._has_written_off = False
         # When a batch was last due, by the event loop's clock.
         self._last_formed_at = 0.0
         # The channels whose charges may soon not be collectable, and when to look for them again,
@@ -165,6 +167,7 @@ class Collector:
                 await asyncio.sleep(PAUSE_SECONDS)
 
     async def _until_due(self) -> None:
+        """Wait for the end of the interval, or until a collection becomes urgent."""
         clock = asyncio.get_running_loop()
         end = self._last_formed_at + self.interval_seconds
         while (left := end - clock.time()) > 0:
@@ -180,13 +183,13 @@ class Collector:
     def _is_credit_half_used(self) -> bool:
         """Whether a solvent payer owes over half its credit limit, and the debt covers the gas."""
         owed = self.accounts.max_owed_usd6(self.clock.now(), self._delayed())
-        least = self.minimum_amounts.late_collection_usd6(1)
-        return owed * 2 > self.credit_usd6 and owed >= least
+        min_usd6 = self.minimum_amounts.late_collection_usd6(1)
+        return owed * 2 > self.credit_usd6 and owed >= min_usd6
 
     def _delayed(self) -> set[tuple[Address, Address]]:
         """Return the channels that could not pay and are not yet due for a retry."""
         now = asyncio.get_running_loop().time()
-        return {place for place, at in self._retry_at.items() if at > now}
+        return {channel for channel, retry_at in self._retry_at.items() if retry_at > now}
 
     async def step(self) -> bool:
         """Form, send or confirm a batch. Returns True if there is nothing more to do now."""
@@ -219,29 +222,51 @@ class Collector:
     # -- forming a batch --------------------------------------------------------------------------
 
     async def _form(self) -> Collection | None:
+        """Form and store the next batch. Returns None if none is worth sending."""
         self._is_batch_rejected = False
         dues, leaves = await self.store.due(_CANDIDATES)
-        self._unpayable &= {(due.payer, due.key) for due in dues}
-        unpayable = (due for due in dues if (due.payer, due.key) in self._unpayable)
-        self.metrics.unpayable.set(_due_usd6(unpayable))
-        self.metrics.uncollected.set(_due_usd6(dues))
+        self._export_dues(dues)
         owing = self._owing(dues)
         await self._check_risk(owing)
         # Checked first, because it needs no call to the node. Some of the channels may not pay.
-        amounts = sorted((_due_usd6(of_channel) for of_channel in owing.values()), reverse=True)
-        is_urgent = self._is_urgent(owing, leaves)
-        if not any(
-            total >= self._least_usd6(vouchers, is_urgent)
-            for vouchers, total in enumerate(accumulate(amounts), 1)
-        ):
+        if not self._may_be_worth_collecting(owing, leaves):
             return None
         self._has_written_off = False
         payable = await self._payable(owing)
         if self._has_written_off:
             return await self._form()
-        total = sum(bill.due_usd6 for bill in payable.values())
-        if not payable or total < self._least_usd6(len(payable), self._is_urgent(payable, leaves)):
+        if not payable:
             return None
+        total = sum(bill.due_usd6 for bill in payable.values())
+        if total < self._min_total_usd6(len(payable), self._is_urgent(payable, leaves)):
+            return None
+        return await self._store_batch(payable, leaves, total)
+
+    def _export_dues(self, dues: Sequence[Due]) -> None:
+        """Update the metrics of uncollected and unpayable charges."""
+        self._unpayable &= {(due.payer, due.key) for due in dues}
+        unpayable = (due for due in dues if (due.payer, due.key) in self._unpayable)
+        self.metrics.unpayable.set(_due_usd6(unpayable))
+        self.metrics.uncollected.set(_due_usd6(dues))
+
+    def _may_be_worth_collecting(
+        self, owing: Mapping[tuple[Address, Address], Sequence[Due]], leaves: Sequence[Leaf]
+    ) -> bool:
+        """Whether a batch of the largest debts would be worth its gas, if all were paid."""
+        amounts = sorted((_due_usd6(dues) for dues in owing.values()), reverse=True)
+        is_urgent = self._is_urgent(owing, leaves)
+        for vouchers, total in enumerate(accumulate(amounts), 1):
+            if total >= self._min_total_usd6(vouchers, is_urgent):
+                return True
+        return False
+
+    async def _store_batch(
+        self,
+        payable: Mapping[tuple[Address, Address], Bill],
+        leaves: Sequence[Leaf],
+        total_usd6: int,
+    ) -> Collection | None:
+        """Encode the bills as a batch, and store it if it passes a simulation."""
         works = sorted({work for bill in payable.values() for work, _ in bill.parts})
         places = {work: place for place, work in enumerate(works)}
         vouchers = bytearray()
@@ -271,14 +296,18 @@ class Collector:
             # The vouchers become public with the transaction.
             self.accounts.mark_public(payer, key)
         batch = await self.store.form(
-            root, calldata, to_json(lines), [leaf.id for leaf in receipts], self.clock.now_ms()
+            root=root,
+            calldata=calldata,
+            content=to_json(lines),
+            receipt_ids=[leaf.id for leaf in receipts],
+            formed_at_ms=self.clock.now_ms(),
         )
         _log.info(
             "batch formed",
             collection=batch.id,
             vouchers=len(lines),
             receipts=len(receipts),
-            usd6=total,
+            usd6=total_usd6,
         )
         return batch
 
@@ -290,10 +319,12 @@ class Collector:
         for due in dues:
             if (due.payer, due.key) not in delayed:
                 owing.setdefault((due.payer, due.key), []).append(due)
-        least = self.minimum_amounts.voucher_usd6
-        return {place: its for place, its in owing.items() if _due_usd6(its) >= least}
+        min_usd6 = self.minimum_amounts.voucher_usd6
+        return {
+            channel: charges for channel, charges in owing.items() if _due_usd6(charges) >= min_usd6
+        }
 
-    def _least_usd6(self, vouchers: int, is_urgent: bool) -> int:
+    def _min_total_usd6(self, vouchers: int, is_urgent: bool) -> int:
         """Return the smallest total that is worth collecting with this many vouchers."""
         if is_urgent:
             return self.minimum_amounts.late_collection_usd6(vouchers)
@@ -348,23 +379,25 @@ class Collector:
         found: dict[tuple[Address, Address], Bill] = {}
         works: set[Work] = set()
         for start in range(0, len(candidates), _MAX_CONCURRENT_READS):
-            some = candidates[start : start + _MAX_CONCURRENT_READS]
-            bills = await asyncio.gather(*(self._bill(*place, owing[place]) for place in some))
-            for place, bill in zip(some, bills, strict=True):
+            group = candidates[start : start + _MAX_CONCURRENT_READS]
+            bills = await asyncio.gather(
+                *(self._bill(*channel, owing[channel]) for channel in group)
+            )
+            for channel, bill in zip(group, bills, strict=True):
                 if bill is None:
                     continue
-                wanted = {work for work, _ in bill.parts}
-                if not wanted or bill.due_usd6 < self.minimum_amounts.voucher_usd6:
-                    payer, key = place
-                    due = _due_usd6(owing[place])
+                billed_works = {work for work, _ in bill.parts}
+                if not billed_works or bill.due_usd6 < self.minimum_amounts.voucher_usd6:
+                    payer, key = channel
+                    due = _due_usd6(owing[channel])
                     _log.warning("channel cannot pay", payer=payer, key=key, due_usd6=due)
-                    self._retry_later(place)
-                    if not wanted:
-                        self._unpayable.add(place)
-                elif len(works | wanted) <= MAX_WORKS:
-                    self._unpayable.discard(place)
-                    works |= wanted
-                    found[place] = bill
+                    self._retry_later(channel)
+                    if not billed_works:
+                        self._unpayable.add(channel)
+                elif len(works | billed_works) <= MAX_WORKS:
+                    self._unpayable.discard(channel)
+                    works |= billed_works
+                    found[channel] = bill
                 if len(found) == self._max_channels:
                     return found
         return found
@@ -377,15 +410,25 @@ class Collector:
         """
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6
+        # Each due carries the totals and the voucher of its channel.
         first = dues[0]
-        if (excess := _due_usd6(dues) - max(first.spent_usd6 - collected, 0)) > 0:
+        uncollected = max(first.spent_usd6 - collected, 0)
+        excess = _due_usd6(dues) - uncollected
+        if excess > 0:
             _log.warning("charges were collected by a lost batch", payer=payer, usd6=excess)
             await self.store.write_off(dues, excess, self.clock.now_ms())
             self._has_written_off = True
             return None
-        most = min(first.spent_usd6, first.promised_usd6) - collected
-        voucher = Voucher(payer, key, self.gateway, first.promised_usd6, first.signature)
-        return Bill(voucher, collected, allocate(dues, min(collectable, max(0, most))))
+        authorised = min(first.spent_usd6, first.promised_usd6) - collected
+        limit_usd6 = min(collectable, max(0, authorised))
+        voucher = Voucher(
+            payer=payer,
+            key=key,
+            gateway=self.gateway,
+            cumulative_usd6=first.promised_usd6,
+            signature=first.signature,
+        )
+        return Bill(voucher, collected, allocate(dues, limit_usd6))
 
     def _retry_later(self, channel: tuple[Address, Address]) -> None:
         now = asyncio.get_running_loop().time()
@@ -413,6 +456,7 @@ class Collector:
         return None
 
     async def _record(self, batch: Collection, mined: Mined) -> None:
+        """Store the amounts that a confirmed batch has collected, and refresh its payers."""
         tx_hash = Digest(mined.tx_hash)
         collected_usd6: dict[Place, int] = {}
         lines = from_json(batch.content)
@@ -464,8 +508,9 @@ def collected_amounts(
     by_id = {_event_id(line["payer"], line["key"]): line for line in lines}
     collected_usd6: dict[Place, int] = {}
     for entry in entries:
-        line = by_id[entry >> 56]
-        left = entry & 2**56 - 1
+        # An entry's lowest 56 bits are its amount.
+        event_id, left = divmod(entry, 2**56)
+        line = by_id[event_id]
         for cluster_id, model_id, amount in line["parts"]:
             part = min(amount, left)
             if part:
@@ -490,7 +535,9 @@ def without_collisions(
 
 
 def _event_id(payer: Address, key: Address) -> int:
-    return int.from_bytes(address_bytes(payer)) << 40 | int.from_bytes(address_bytes(key)[-5:])
+    """Return a channel's id in VouchersCollected: the payer, then the key's last 40 bits."""
+    key_suffix = address_bytes(key)[-5:]
+    return int.from_bytes(address_bytes(payer) + key_suffix)
 
 
 def allocate(dues: Sequence[Due], limit_usd6: int) -> list[tuple[Work, int]]:

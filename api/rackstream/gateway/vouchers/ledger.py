@@ -87,7 +87,9 @@ class Payer:
 
     def leaving_usd6(self, now: int) -> int:
         """The amount that the payer has asked to withdraw; 0 after the request has lapsed."""
-        return 0 if now >= self.withdrawable_at + WITHDRAWAL_WINDOW_SECONDS else self.requested_usd6
+        if now >= self.withdrawable_at + WITHDRAWAL_WINDOW_SECONDS:
+            return 0
+        return self.requested_usd6
 
     def unspent_usd6(self) -> int:
         """The payer's balance plus its funds locked for this gateway, less uncollected charges."""
@@ -141,10 +143,12 @@ class Channel:
         """Whether the session key was never authorised, or was revoked. Revoking a key lowers its
         limit to the amount collected plus the amount locked, and sets its expiry to the lock's end
         (or 0)."""
-        ends_with_lock = self.expires_at == self.locked_until and (
-            self.limit_usd6 == self.collected_usd6 + self.locked_usd6
-        )
-        return not self.is_account and (ends_with_lock or not (self.limit_usd6 and self.expires_at))
+        if self.is_account:
+            return False
+        if not self.limit_usd6 or not self.expires_at:
+            return True
+        ends_with_lock = self.expires_at == self.locked_until
+        return ends_with_lock and self.limit_usd6 == self.collected_usd6 + self.locked_usd6
 
     def update(self, state: views.Channel, confirmed: views.Channel | None = None) -> None:
         """Store the current on-chain state. `confirmed` is the state at the newest block with
@@ -157,7 +161,7 @@ class Channel:
         self.locked_usd6 = state.locked_usd6
         self.locked_until = state.locked_until
         self.confirmed_until = min(state.locked_until, confirmed.locked_until)
-        # What was collected since came out of the lock.
+        # Collections since the confirmed block were paid out of the lock.
         covered = confirmed.collected_usd6 + confirmed.locked_usd6 - state.collected_usd6
         self.confirmed_usd6 = min(state.locked_usd6, max(0, covered))
 
@@ -178,6 +182,7 @@ class Channel:
         amount = voucher.cumulative_usd6
         self.used.add(amount)
         if len(self.used) > _MAX_USED:
+            # Replace the lowest quarter by a threshold, up to which all amounts count as used.
             amounts = sorted(self.used)
             self.used_above_usd6 = amounts[_MAX_USED // 4]
             self.used = set(amounts[_MAX_USED // 4 + 1 :])
@@ -240,37 +245,43 @@ class Channel:
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6
         used = self.spent_usd6 + self.held_usd6
-        most = min(
+        max_usd6 = min(
             cost.most_usd6,
             self.room_usd6(now) // _ROOM_SHARE,
             self.payer.lock_above_usd6 - self.uncovered_usd6(now),
         )
         if needs_voucher:
-            most = min(most, self.promised_usd6 - used)
-        return max(cost.least_usd6, most)
+            max_usd6 = min(max_usd6, self.promised_usd6 - used)
+        return max(cost.least_usd6, max_usd6)
 
     def require_covered(self, max_usd6: int, now: int) -> None:
         """Raise LockNeeded if spending `max_usd6` more would exceed the debt allowed without a
         lock."""
         total = self.spent_usd6 + self.held_usd6 + max_usd6
-        trusted = self.payer.lock_above_usd6
-        if total - self.collected_usd6 - self._counted_lock_usd6(now) <= trusted:
+        unsecured_limit = self.payer.lock_above_usd6
+        if total - self.collected_usd6 - self._counted_lock_usd6(now) <= unsecured_limit:
             return
         # Each lock costs a transaction, so it also covers the waiting requests, plus the amount
         # that a channel may owe without a lock.
-        ahead = max(0, min(self.waiting_usd6 + trusted, self.room_usd6(now) - max_usd6))
-        cover_usd6 = max(total + ahead, self.collected_usd6 + self.locked_usd6)
+        headroom = max(0, min(self.waiting_usd6 + unsecured_limit, self.room_usd6(now) - max_usd6))
+        cover_usd6 = max(total + headroom, self.collected_usd6 + self.locked_usd6)
         # Rounded, so that concurrent requests name the same time.
         until = (now + LOCK_SECONDS) // LOCK_STEP_SECONDS * LOCK_STEP_SECONDS
         if not self.is_account:
-            # A second earlier, so that the key never looks revoked.
+            # The lock ends at least a second before the key, so that the key never looks revoked.
             until = min(until, self.expires_at - 1)
         until = max(until, self.locked_until)
         if until == self.expires_at:
             # The lock already expires with the key. Keep the cover below the key's limit, so that
             # the key does not look revoked.
             cover_usd6 = max(total, min(cover_usd6, self.limit_usd6 - 1))
-        raise LockNeeded(max_usd6, total, cover_usd6, until, self.needed_usd6(max_usd6))
+        raise LockNeeded(
+            max_usd6=max_usd6,
+            min_usd6=total,
+            cover_usd6=cover_usd6,
+            until=until,
+            cumulative_usd6=self.needed_usd6(max_usd6),
+        )
 
     def is_locked(self, cover_usd6: int, until: int) -> bool:
         """Whether collected plus locked funds reach `cover_usd6`, and the lock lasts to `until`."""
@@ -339,7 +350,8 @@ class Channel:
         """Whether the request would fit the credit limit if the payer's debts were collected."""
         owed = sum(channel.owed_usd6(now) for channel in self.payer.channels)
         payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
-        return max_usd6 <= replace(self, payer=payer).room_usd6(now)
+        with_more_credit = replace(self, payer=payer)
+        return max_usd6 <= with_more_credit.room_usd6(now)
 
     def shortage(self, max_usd6: int, now: int) -> str:
         """Explain why a request that costs up to `max_usd6` cannot be paid, and what to do."""
@@ -378,10 +390,8 @@ class Hold:
 
     def __init__(self, channel: Channel, max_usd6: int, now: int, *, needs_voucher: bool) -> None:
         channel.require_active(now)
-        if (
-            needs_voucher
-            and channel.spent_usd6 + channel.held_usd6 + max_usd6 > channel.promised_usd6
-        ):
+        total_usd6 = channel.spent_usd6 + channel.held_usd6 + max_usd6
+        if needs_voucher and total_usd6 > channel.promised_usd6:
             raise VoucherTooLow(
                 "voucher_too_low", channel.promised_usd6, channel.needed_usd6(max_usd6)
             )

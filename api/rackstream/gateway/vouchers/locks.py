@@ -60,17 +60,17 @@ class ChannelLocks:
         """
         if channel.is_lock_confirmed(lock.cover_usd6, lock.until):
             return
-        place = lock.payer, lock.key
-        if self._queued_usd6(place) < lock.cover_usd6:
+        channel_id = lock.payer, lock.key
+        if self._queued_usd6(channel_id) < lock.cover_usd6:
             if not channel.is_locked(lock.cover_usd6, lock.until):
                 await self._require_lockable(lock)
             # Another request may have queued one in the meantime.
-            if self._queued_usd6(place) < lock.cover_usd6:
-                self._queue[place] = channel, lock
+            if self._queued_usd6(channel_id) < lock.cover_usd6:
+                self._queue[channel_id] = channel, lock
                 self._wake.set()
         try:
             async with asyncio.timeout(LOCK_SECONDS):
-                while place in self._queue:
+                while channel_id in self._queue:
                     await self._changed.wait()
         except TimeoutError:
             _log.warning("lock is not confirmed in time", payer=lock.payer, key=lock.key)
@@ -78,9 +78,11 @@ class ChannelLocks:
     def queued_payers(self) -> set[Address]:
         return {payer for payer, _ in self._queue}
 
-    def _queued_usd6(self, place: tuple[Address, Address]) -> int:
-        known = self._queue.get(place)
-        return 0 if known is None else known[1].cover_usd6
+    def _queued_usd6(self, channel_id: tuple[Address, Address]) -> int:
+        if channel_id not in self._queue:
+            return 0
+        _, lock = self._queue[channel_id]
+        return lock.cover_usd6
 
     async def _require_lockable(self, lock: Lock) -> None:
         try:
@@ -119,6 +121,7 @@ class ChannelLocks:
                 await self._send(lock)
 
     async def _send(self, lock: Lock) -> None:
+        """Send a lock, unless it was mined before or the contract now rejects it."""
         data = self.payments.encode_lock(lock)
         purpose = f"lock/{keccak256(data).hex()}"
         for transaction in await self.sender.store.of(purpose):
@@ -141,9 +144,10 @@ class ChannelLocks:
 
     def _finish(self, lock: Lock) -> None:
         """Remove a lock from the queue and wake the requests that wait for it."""
-        place = lock.payer, lock.key
-        if self._queue[place][1] == lock:
-            del self._queue[place]
+        channel_id = lock.payer, lock.key
+        _, queued = self._queue[channel_id]
+        if queued == lock:
+            del self._queue[channel_id]
         changed = self._changed
         self._changed = asyncio.Event()
         changed.set()

@@ -50,7 +50,8 @@ class VoucherPayment:
         self.cluster_id: ClusterId | None = None
 
     def receipt_id(self) -> bytes:
-        self._given_id = self._given_id or secrets.token_bytes(RECEIPT_ID_BYTES)
+        if not self._given_id:
+            self._given_id = secrets.token_bytes(RECEIPT_ID_BYTES)
         return self._given_id
 
     def response(self, charge_usd6: int | None) -> PaymentResponse:
@@ -76,12 +77,12 @@ class VoucherPayment:
         receipt_writer = self._receipt_writer
         if self._signer is not None:
             lock = Lock.signed(
-                receipt_writer.payments_domain,
-                self._signer,
-                self.payer,
-                receipt_writer.gateway,
-                needed.cover_usd6,
-                needed.until,
+                domain=receipt_writer.payments_domain,
+                signer=self._signer,
+                payer=self.payer,
+                gateway=receipt_writer.gateway,
+                cover_usd6=needed.cover_usd6,
+                until=needed.until,
             )
         if lock is None or not needed.is_met_by(lock.cover_usd6, lock.until):
             return False
@@ -109,16 +110,11 @@ class VoucherPayment:
         self._receipt_id = receipt.id
         if self._signer is not None:
             self._sign_voucher(self._signer)
-        await self._receipt_writer.journal.write(
-            JournalEntry(
-                channel.promised_usd6,
-                channel.signature,
-                added,
-                self._receipt_writer.signed(
-                    receipt, self._work, is_open=is_open, is_cut_off=is_cut_off
-                ),
-            )
+        stored = self._receipt_writer.signed(
+            receipt, self._work, is_open=is_open, is_cut_off=is_cut_off
         )
+        entry = JournalEntry(channel.promised_usd6, channel.signature, added, stored)
+        await self._receipt_writer.journal.write(entry)
 
     def _sign_voucher(self, signer: Signer) -> None:
         """Sign a new voucher, unless an earlier voucher is high enough. The voucher covers all that
@@ -130,11 +126,11 @@ class VoucherPayment:
             receipt_writer = self._receipt_writer
             channel.add_voucher(
                 Voucher.signed(
-                    receipt_writer.payments_domain,
-                    signer,
-                    self.payer,
-                    receipt_writer.gateway,
-                    needed,
+                    domain=receipt_writer.payments_domain,
+                    signer=signer,
+                    payer=self.payer,
+                    gateway=receipt_writer.gateway,
+                    cumulative_usd6=needed,
                 )
             )
 

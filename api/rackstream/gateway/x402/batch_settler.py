@@ -182,7 +182,8 @@ class BatchSettler:
 
     async def _follow(self) -> bool:
         """Advance the open batches. Returns whether one of them was sent and is not mined yet."""
-        if not (batches := await self.store.open_batches()):
+        batches = await self.store.open_batches()
+        if not batches:
             return False
         newest = await self.client.block()
         self._followed_hash = newest.hash
@@ -190,17 +191,16 @@ class BatchSettler:
         for batch in batches:
             mined = await self._mined(batch)
             if mined is None:
-                if not await self._is_ended(batch, confirmed):
-                    self._forget(batch)
+                is_closed = await self._close_if_unneeded(batch, confirmed)
+                self._forget(batch)
+                if not is_closed:
                     await self.sender.advance(Call(batch.purpose, batch.target, batch.calldata))
                     return True
             elif mined.block_number <= confirmed.number:
                 await self._record_batch(batch, mined, confirmed)
-            else:
-                if batch.state is BatchState.SETTLING:
-                    await self._publish(batch, mined, newest)
-                continue
-            self._forget(batch)
+                self._forget(batch)
+            elif batch.state is BatchState.SETTLING:
+                await self._publish(batch, mined, newest)
         return False
 
     def _forget(self, batch: Batch) -> None:
@@ -236,7 +236,14 @@ class BatchSettler:
                 unused = credit_words(map(_unused, payments))
                 calldata = self.settler.encode_settle(first.work, packed, unused, root)
         now = self.clock.now_ms()
-        await self.store.form(payments, target, calldata, root, now, leaves)
+        await self.store.form(
+            payments=payments,
+            target=target,
+            calldata=calldata,
+            root=root,
+            formed_at_ms=now,
+            leaves=leaves,
+        )
         self._notify()
         return True
 
@@ -246,9 +253,12 @@ class BatchSettler:
         settled = [payment for payment in payments if payment.state is PaymentState.SETTLED]
         leaves = _leaves(settled)
         root = merkle_root(leaves)
-        unused = [
-            _unused(payment) if payment.state is PaymentState.SETTLED else 0 for payment in payments
-        ]
+        unused = []
+        for payment in payments:
+            if payment.state is PaymentState.SETTLED:
+                unused.append(_unused(payment))
+            else:
+                unused.append(0)
         calldata = self.settler.encode_allocate(
             batch.work, batch.entries, credit_words(unused), root
         )
@@ -260,22 +270,25 @@ class BatchSettler:
 
     async def _confirmed_block(self, newest: Block) -> Block:
         depth = await depth_of(self.client, self.confirmations)
-        return await self.client.block(max(newest.number - depth, 0)) if depth else newest
+        if not depth:
+            return newest
+        return await self.client.block(max(newest.number - depth, 0))
 
     async def _mined(self, batch: Batch) -> Receipt | None:
         """Return the batch's mined transaction, or None. If several were mined, prefer the one that
         settled payments: the others had no effect."""
-        idle = None
+        without_effect = None
         for transaction in await self.sender.store.of(batch.purpose):
             mined = await self.client.receipt(transaction.hash)
             if mined is None or not mined.succeeded:
                 continue
             if self.settler.settled_in(mined.logs, self.gateway):
                 return mined
-            idle = idle or mined
-        return idle
+            if without_effect is None:
+                without_effect = mined
+        return without_effect
 
-    async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
+    async def _close_if_unneeded(self, batch: Batch, confirmed: Block) -> bool:
         """Close an unmined batch if it is no longer needed, and return whether it was closed. A
         batch is not needed if its payments have expired, or if somebody else has settled them. A
         pending usage report is not needed if the batch's money has already been paid out."""
@@ -287,9 +300,10 @@ class BatchSettler:
             await self.store.move(batch, BatchState.CLOSED)
             return True
         payments = await self.store.payments_in(batch.id)
-        if batch.kind is not SettlementKind.PLAIN and any(
+        has_unexpired = any(
             confirmed.time < payment.authorization.valid_before for payment in payments
-        ):
+        )
+        if batch.kind is not SettlementKind.PLAIN and has_unexpired:
             # The settler skips payments that somebody else has settled, so the batch can still be
             # sent.
             return False
@@ -307,9 +321,8 @@ class BatchSettler:
             return
         outcomes = {}
         payments = await self.store.payments_in(batch.id)
-        for payment, is_settled in zip(
-            payments, self._are_settled_by(batch, payments, mined), strict=True
-        ):
+        are_settled = self._are_settled_by(batch, payments, mined)
+        for payment, is_settled in zip(payments, are_settled, strict=True):
             outcome: _Outcome | None = _Outcome(PaymentState.SETTLED, Digest(mined.tx_hash))
             if not is_settled:
                 outcome = await self._find_outcome(payment, newest)
@@ -328,33 +341,34 @@ class BatchSettler:
                 self.stablecoin.has_moved(mined.logs, payment.authorization) for payment in payments
             ]
         entries = self.settler.settled_in(mined.logs, self.gateway)
+        # The event has two words for each payment, in the batch's order.
         return [
             tuple(entries[2 * place : 2 * place + 2]) == payment.authorization.entry
             for place, payment in enumerate(payments)
         ]
 
     async def _record_batch(self, batch: Batch, mined: Receipt, confirmed: Block) -> None:
+        """Store the outcome of each payment of a confirmed batch, and the batch's new state."""
         if batch.state is BatchState.ALLOCATING:
             await self.store.move(batch, BatchState.CLOSED)
             return
         payments = await self.store.payments_in(batch.id)
         entries = self.settler.settled_in(mined.logs, self.gateway)
+        tx_hash = Digest(mined.tx_hash)
         outcomes = []
-        for payment, is_settled in zip(
-            payments, self._are_settled_by(batch, payments, mined), strict=True
-        ):
+        are_settled = self._are_settled_by(batch, payments, mined)
+        for payment, is_settled in zip(payments, are_settled, strict=True):
             if is_settled:
-                outcomes.append(_Outcome(PaymentState.SETTLED, Digest(mined.tx_hash)))
-            else:
-                outcomes.append(
-                    await self._find_outcome(payment, confirmed)
-                    or _Outcome(PaymentState.FAILED, Digest(mined.tx_hash), NOT_MOVED)
-                )
+                outcomes.append(_Outcome(PaymentState.SETTLED, tx_hash))
+                continue
+            outcome = await self._find_outcome(payment, confirmed)
+            if outcome is None:
+                outcome = _Outcome(PaymentState.FAILED, tx_hash, NOT_MOVED)
+            outcomes.append(outcome)
         await self._record(batch, payments, outcomes)
-        is_waiting = batch.kind is SettlementKind.AHEAD and entries
-        await self.store.move(
-            batch, BatchState.WAITING if is_waiting else BatchState.CLOSED, entries=entries
-        )
+        awaits_usage = batch.kind is SettlementKind.AHEAD and bool(entries)
+        state = BatchState.WAITING if awaits_usage else BatchState.CLOSED
+        await self.store.move(batch, state, entries=entries)
         self._notify()
 
     async def _find_outcome(self, payment: AcceptedPayment, confirmed: Block) -> _Outcome | None:

@@ -171,7 +171,7 @@ class ExactScheme:
             )
 
     def _require_terms(self, accepted: Offer, offer: Offer) -> None:
-        for name, got, wanted in (
+        for reason_code, got, wanted in (
             ("unsupported_scheme", offer.scheme, EXACT_SCHEME),
             ("network_mismatch", offer.network, self.network),
             ("unsupported_asset", offer.asset, self.domain.verifying_contract),
@@ -180,7 +180,10 @@ class ExactScheme:
         ):
             if got != wanted:
                 raise PaymentRefused(
-                    name, f"{got} is not supported here; use {wanted}", value=got, limit=wanted
+                    reason_code,
+                    f"{got} is not supported here; use {wanted}",
+                    value=got,
+                    limit=wanted,
                 )
         for field, value in (("name", self.domain.name), ("version", self.domain.version)):
             actual = offer.extra.get(field)
@@ -284,11 +287,11 @@ class ExactScheme:
         authorization = signed.authorization
         packed = signed.packed()
         cluster_id = self._cluster_of.get(authorization.to)
-        if (
-            cluster_id is not None
-            and await self._would_settle(cluster_id, packed) == authorization.value
-        ):
-            return
+        if cluster_id is not None:
+            settled_usd6 = await self._would_settle(cluster_id, packed)
+            if settled_usd6 == authorization.value:
+                return
+        # Simulate a plain transfer. For a payment to a cluster, this shows why settling failed.
         calldata = self.stablecoin.encode_transfer_with_authorization(signed)
         try:
             await self.client.call(self.stablecoin.address, calldata, sender=self.gateway)
@@ -348,16 +351,18 @@ class ExactScheme:
         payer = signed.authorization.payer
         now_ms = self.clock.now_ms()
         cluster_id = self._cluster_of.get(signed.authorization.to)
-        taken = AcceptedPayment(signed, cluster_id, from_block, now_ms)
+        accepted = AcceptedPayment(
+            payment=signed, cluster_id=cluster_id, from_block=from_block, taken_at_ms=now_ms
+        )
         if paid_in is None:
             await self._require_reliable(payer, now_ms)
         else:
-            taken = replace(taken, state=PaymentState.EXTERNAL, tx_hash=paid_in)
-        # In this order, so that the balance no longer contains the settled payments.
+            accepted = replace(accepted, state=PaymentState.EXTERNAL, tx_hash=paid_in)
+        # Read the balance last, so that the payments in `paid` are already deducted from it.
         paid = self.batch_settler.paid()
         balance = await self.stablecoin.balance_of(payer)
-        await self.reservations.reserve(taken, balance, paid)
-        return taken
+        await self.reservations.reserve(accepted, balance, paid)
+        return accepted
 
     async def _require_reliable(self, payer: Address, now_ms: int) -> None:
         """Reject a payer if one of its payments recently failed on chain. Simulating is not enough,
@@ -395,7 +400,12 @@ class ExactScheme:
         """
         if not 0 <= used_usd6 <= authorization.value:
             raise OutOfRange("usedUsd6", used_usd6, 0, authorization.value)
-        await self.store.schedule(authorization, SettlementKind.SETTLE, used_usd6, receipt_hash)
+        await self.store.schedule(
+            auth=authorization,
+            kind=SettlementKind.SETTLE,
+            used_usd6=used_usd6,
+            receipt_hash=receipt_hash,
+        )
         return await self.batch_settler.outcome(authorization, seconds)
 
     async def settle_ahead(
@@ -420,7 +430,7 @@ class ExactScheme:
         hash. Raises PaymentRefused."""
         known = await self._known(payment)
         if known is not None:
-            # It was ordered before, or it pays for a request here, which determines its usage.
+            # Either this call is a repeat, or the payment pays for a request at this gateway.
             self._require_terms(payment.accepted, offer)
             if (known.authorization.to, known.authorization.value) != (offer.pay_to, offer.amount):
                 raise PaymentRefused(
@@ -435,7 +445,10 @@ class ExactScheme:
         kind = SettlementKind.PLAIN if known.cluster_id is None else SettlementKind.SETTLE
         try:
             await self.store.schedule(
-                authorization, kind, authorization.value, authorization.message(self.domain).digest
+                auth=authorization,
+                kind=kind,
+                used_usd6=authorization.value,
+                receipt_hash=authorization.message(self.domain).digest,
             )
         finally:
             self.release(authorization, has_output=False)
@@ -443,22 +456,30 @@ class ExactScheme:
 
     def response_for(self, known: AcceptedPayment) -> PaymentResponse:
         """Build the x402 response that tells the payer whether the payment has settled."""
-        waiting = _NOT_SENT if known.tx_hash is None else PENDING
-        reason = known.reason if known.state is PaymentState.FAILED else waiting
+        amount = None
+        reason = None
+        if known.state.is_paid:
+            amount = known.authorization.value
+        elif known.state is PaymentState.FAILED:
+            reason = known.reason
+        elif known.tx_hash is None:
+            reason = _NOT_SENT
+        else:
+            reason = PENDING
+        transaction = "" if known.tx_hash is None else to_hex(known.tx_hash)
         return PaymentResponse(
             success=known.state.is_paid,
             network=self.network,
-            transaction="" if known.tx_hash is None else to_hex(known.tx_hash),
+            transaction=transaction,
             payer=known.authorization.payer,
-            amount=known.authorization.value if known.state.is_paid else None,
-            error_reason=None if known.state.is_paid else reason,
+            amount=amount,
+            error_reason=reason,
         )
 
     async def response(self, known: AcceptedPayment) -> PaymentResponse:
         """Build the payer's response, with the hash of the pending transaction if one was sent."""
-        return self.response_for(
-            replace(known, tx_hash=await self.batch_settler.transaction_of(known))
-        )
+        tx_hash = await self.batch_settler.transaction_of(known)
+        return self.response_for(replace(known, tx_hash=tx_hash))
 
     def add_cluster(self, cluster_id: ClusterId, pay_to: Address) -> None:
         """Start accepting payments for a cluster at the address `pay_to`."""
@@ -470,6 +491,7 @@ class ExactScheme:
         return self._cluster_of.get(pay_to)
 
     async def _known(self, payment: Payment) -> AcceptedPayment | None:
+        """Find a stored payment. Raises PaymentRefused if another payment has its nonce."""
         try:
             signed = ExactPayment.from_payload(payment.payload)
         except InvalidInput as error:
@@ -485,4 +507,7 @@ class ExactScheme:
 
 def _reason_of(refusal: ContractReverted) -> str:
     actual = str(refusal.arguments.get("reason", ""))
-    return next((word for text, word in _REASONS.items() if text in actual), _FAILED_SIMULATION)
+    for text, reason in _REASONS.items():
+        if text in actual:
+            return reason
+    return _FAILED_SIMULATION

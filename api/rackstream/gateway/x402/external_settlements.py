@@ -46,18 +46,19 @@ class ExternalSettlements:
         if not await self.stablecoin.is_used(authorization.payer, authorization.nonce):
             return None
         newest = (await self.client.block()).number
+        max_age_blocks = await self.client.blocks_in(MAX_AGE)
         used = await self.stablecoin.used_in(
             authorization.payer,
             authorization.nonce,
-            from_block=max(newest - await self.client.blocks_in(MAX_AGE) + 1, 0),
+            from_block=max(newest - max_age_blocks + 1, 0),
             to_block=newest,
         )
         mined = None if used is None else await self.client.receipt_of(used)
         if mined is None or not mined.succeeded:
             return None
-        if not self.stablecoin.has_moved(mined.logs, authorization) or self._is_settled(
-            mined.logs, authorization
-        ):
+        if not self.stablecoin.has_moved(mined.logs, authorization):
+            return None
+        if self._went_through_settler(mined.logs, authorization):
             return None
         depth = newest - mined.block_number
         needed = await depth_of(self.client, self.confirmations)
@@ -71,7 +72,7 @@ class ExternalSettlements:
             )
         return Digest(mined.tx_hash)
 
-    def _is_settled(self, logs: Sequence[Log], authorization: Authorization) -> bool:
+    def _went_through_settler(self, logs: Sequence[Log], authorization: Authorization) -> bool:
         return any(
             ExactBatch.of(event.fields["entries"]).index_of(authorization) is not None
             for event in self.settler.decode_logs(logs)

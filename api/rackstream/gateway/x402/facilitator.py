@@ -57,8 +57,14 @@ class Facilitator:
             payer = _payer_of(payment)
             await self.exact.verify(payment, offer)
         except (PaymentRefused, InvalidInput) as refusal:
-            invalid = {"invalidReason": _reason_of(refusal), "invalidMessage": refusal.message}
-            return {"isValid": False, **invalid, **({} if payer is None else {"payer": payer})}
+            verdict = {
+                "isValid": False,
+                "invalidReason": _reason_of(refusal),
+                "invalidMessage": refusal.message,
+            }
+            if payer is not None:
+                verdict["payer"] = payer
+            return verdict
         return {"isValid": True, "payer": payer}
 
     async def settle(self, body: bytes) -> dict[str, Any]:

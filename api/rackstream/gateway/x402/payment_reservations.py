@@ -41,7 +41,7 @@ class PaymentReservations:
     def __init__(self, store: ExactPaymentStore, journal: JournalStore) -> None:
         self._store = store
         self._journal = journal
-        # By payer and nonce.
+        # The payer and nonce of each reserved payment.
         self._reserved: set[tuple[Address, Digest]] = set()
         # Released and not yet recorded, each with whether any output was sent for it.
         self._released: dict[Authorization, bool] = {}
@@ -98,15 +98,15 @@ class PaymentReservations:
                     await self._record(authorization)
 
     async def _record(self, authorization: Authorization) -> None:
+        """Delete a released payment that was never scheduled, or record its missing usage."""
         known = await self._store.find(authorization.payer, authorization.nonce)
         if known is not None and known.kind is None:
             await self._store.delete(authorization)
         elif known is not None and known.kind is SettlementKind.AHEAD and known.used_usd6 is None:
-            receipt = (
-                await self._journal.receipt(authorization.receipt_id)
-                if self._released[authorization]
-                else None
-            )
+            has_output = self._released[authorization]
+            receipt = None
+            if has_output:
+                receipt = await self._journal.receipt(authorization.receipt_id)
             if receipt is None:
                 await self._store.record_usage(authorization, 0, authorization.unused_hash)
             else:

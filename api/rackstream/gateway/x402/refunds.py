@@ -64,7 +64,8 @@ class RefundSender:
     async def run(self) -> None:
         while True:
             try:
-                pause = _IDLE_SECONDS if await self.step() else self.client.pace(_POLL_SECONDS)
+                is_idle = await self.step()
+                pause = _IDLE_SECONDS if is_idle else self.client.pace(_POLL_SECONDS)
             except Unavailable as error:
                 _log.warning("refunding is delayed", reason=error.message)
                 pause = PAUSE_SECONDS
@@ -77,11 +78,14 @@ class RefundSender:
         """Advance the current refund, or start the next. Return True if nothing is left to do
         now."""
         self.metrics.refunds_owed.set(await self.store.owed_usd6())
-        refund = await self.store.open() or await self._form()
+        refund = await self.store.open()
+        if refund is None:
+            refund = await self._form()
         if refund is None:
             return True
         newest = (await self.client.block()).number
-        confirmed = max(newest - await depth_of(self.client, self.confirmations), 0)
+        depth = await depth_of(self.client, self.confirmations)
+        confirmed = max(newest - depth, 0)
         paid_in = await self._paid_in(refund, confirmed)
         if paid_in is not None:
             await self.store.close(refund, paid_in)
@@ -94,6 +98,7 @@ class RefundSender:
             )
             return False
         if await self._is_used(refund, newest):
+            # The refund is mined, and waits for its confirmations.
             return False
         if not await self._is_payable(refund):
             return True
@@ -103,6 +108,7 @@ class RefundSender:
     # -- paying -----------------------------------------------------------------------------------
 
     async def _form(self) -> Refund | None:
+        """Sign and store the next refund, if the daily limit and the balance allow it."""
         debt = await self.store.owed()
         if debt is None:
             return None
@@ -117,18 +123,22 @@ class RefundSender:
             return None
         stablecoin = self.stablecoin
         domain = Eip712Domain(
-            await stablecoin.name(),
-            await stablecoin.version(),
-            self.client.chain_id,
-            stablecoin.address,
+            name=await stablecoin.name(),
+            version=await stablecoin.version(),
+            chain_id=self.client.chain_id,
+            verifying_contract=stablecoin.address,
         )
         refund = RefundAuthorization(
-            self.signer.address, debt.payer, debt.amount_usd6, debt.receipt_hash
+            gateway=self.signer.address,
+            payer=debt.payer,
+            amount_usd6=debt.amount_usd6,
+            receipt_hash=debt.receipt_hash,
         )
         message = refund.message(domain, self.payments.address)
         calldata = self.payments.encode_refund(refund, self.signer.sign(message.digest))
         # Another node or a reorganisation may have it in an earlier block.
-        from_block = max(debt.from_block - await depth_of(self.client, self.confirmations), 0)
+        depth = await depth_of(self.client, self.confirmations)
+        from_block = max(debt.from_block - depth, 0)
         await self.store.form(debt, calldata, from_block, now)
         return await self.store.open()
 
@@ -151,15 +161,17 @@ class RefundSender:
         balance = await self.stablecoin.balance_of(self.signer.address)
         if balance < amount_usd6:
             self._log_waiting("gateway's balance", amount_usd6, balance)
-        else:
-            self._waiting_for = None
-        return balance >= amount_usd6
+            return False
+        self._waiting_for = None
+        return True
 
-    def _log_waiting(self, what: str, needed_usd6: int, limit_usd6: int) -> None:
+    def _log_waiting(self, limit_name: str, needed_usd6: int, limit_usd6: int) -> None:
         """Log why refunds are delayed, unless the same reason was logged last time."""
-        if self._waiting_for != what:
-            _log.warning("refund is delayed", exceeds=what, needed=needed_usd6, limit=limit_usd6)
-        self._waiting_for = what
+        if self._waiting_for != limit_name:
+            _log.warning(
+                "refund is delayed", exceeds=limit_name, needed=needed_usd6, limit=limit_usd6
+            )
+        self._waiting_for = limit_name
 
     # -- confirming -------------------------------------------------------------------------------
 

@@ -36,13 +36,14 @@ class PaymentUnsettled(PaymentRefused):
     """The payment failed or was not settled in time; `response` has the details."""
 
     def __init__(self, response: PaymentResponse) -> None:
-        super().__init__(
-            response.error_reason or PENDING,
-            "the payment was not settled in time, and nothing was sent; once it is settled, all of "
-            "it is credited to the payer's balance"
-            if response.error_reason == PENDING
-            else "the payment failed, and nothing was sent",
-        )
+        if response.error_reason == PENDING:
+            message = (
+                "the payment was not settled in time, and nothing was sent; once it is settled, all"
+                " of it is credited to the payer's balance"
+            )
+        else:
+            message = "the payment failed, and nothing was sent"
+        super().__init__(response.error_reason or PENDING, message)
         self.response = response
 
 
@@ -91,16 +92,17 @@ class X402Payment:
     async def begin(self, work: Work) -> None:
         """Settle the payment before any part of the answer is sent."""
         self._work = work
-        if self._payment.state.is_paid and self._payment.kind is not None:
+        is_scheduled = self._payment.kind is not None
+        if self._payment.state.is_paid and is_scheduled:
             return
         try:
             self._payment = await self._exact.settle_ahead(
                 self._payment.authorization, model_id=work.model_id
             )
         except StoreUnavailable:
-            # Whether the order was stored is unknown, so the payment counts as pending. An
-            # externally settled payment must not be served without its order: its refund would be
-            # forgotten.
+            # The settlement may or may not be scheduled, so the payment counts as pending. An
+            # externally settled payment must be scheduled before it is served, or its refund would
+            # be forgotten.
             if self._payment.state.is_paid:
                 raise
         if not self._payment.state.is_paid:
@@ -114,7 +116,9 @@ class X402Payment:
         stored = self._receipt_writer.signed(
             receipt, self._work, is_open=is_open, is_cut_off=is_cut_off
         )
-        await self._receipt_writer.journal.write(JournalEntry(0, None, 0, stored))
+        await self._receipt_writer.journal.write(
+            JournalEntry(promised_usd6=0, signature=None, added_usd6=0, receipt=stored)
+        )
         self._has_output = True
 
     def release(self) -> None:

@@ -38,14 +38,16 @@ def to_chat(fields: Mapping[str, Any]) -> tuple[Fields, list[str]]:
     given = [parse_object(tool, "tools") for tool in _list(fields, "tools")]
     tools = [_tool(tool) for tool in given if tool.get("type") in _OWN_TYPES]
     hosted = [tool for tool in given if tool.get("type") not in _OWN_TYPES]
-    hosted += [{"type": "mcp_servers"}] if fields.get("mcp_servers") else []
+    if fields.get("mcp_servers"):
+        hosted.append({"type": "mcp_servers"})
     chat = {name: fields.get(name) for name in _SAME} | {
         "messages": messages,
         "stop": _list(fields, "stop_sequences"),
         "tools": tools,
         **_tool_choice(_object(fields, "tool_choice"), tools, hosted),
     }
-    if output := _object(_object(fields, "output_config"), "format"):
+    output_config = _object(fields, "output_config")
+    if output := _object(output_config, "format"):
         schema = {"name": "answer", "schema": _object(output, "schema")}
         chat["response_format"] = {"type": "json_schema", "json_schema": schema}
     if _object(fields, "thinking").get("type") == "disabled":
@@ -60,7 +62,9 @@ def _messages(instructions: object, given: object) -> list[Fields]:
     if not isinstance(given, list) or not given:
         raise Malformed("messages", given, "a list of messages")
     system = _BILLING_LINE.sub("", text_of(instructions or "", "system", is_question=True))
-    messages: list[Fields] = [{"role": "system", "content": system}] if system else []
+    messages: list[Fields] = []
+    if system:
+        messages.append({"role": "system", "content": system})
     for number, message in enumerate(given):
         place = f"messages[{number}]"
         role = message.get("role") if isinstance(message, dict) else None
@@ -69,22 +73,27 @@ def _messages(instructions: object, given: object) -> list[Fields]:
             messages.append({"role": role, "content": text})
         elif role == "user":
             blocks = _blocks(message.get("content"), f"{place}.content")
-            messages += _user(blocks, place, is_question(messages, number == len(given) - 1))
+            is_last = number == len(given) - 1
+            messages += _user(blocks, place, is_new=is_question(messages, is_last))
         elif role == "assistant":
-            messages.append(_assistant(_blocks(message.get("content"), f"{place}.content"), place))
+            blocks = _blocks(message.get("content"), f"{place}.content")
+            messages.append(_assistant(blocks, place))
         else:
             raise Malformed(f"{place}.role", role, "user, assistant or system")
     return arranged(messages)
 
 
 def _user(blocks: list[Fields], place: str, is_new: bool) -> Iterator[Fields]:
+    """Convert a user's blocks: a message for each tool result, then one for the other blocks."""
     results = [block for block in blocks if block.get("type") == "tool_result"]
     for result in results:
         text = text_of(result.get("content") or "", f"{place}.content")
+        if result.get("is_error"):
+            text = f"Error: {text}"
         yield {
             "role": "tool",
             "tool_call_id": string_of(result, "tool_use_id", place),
-            "content": f"Error: {text}" if result.get("is_error") else text,
+            "content": text,
         }
     others = [block for block in blocks if block.get("type") != "tool_result"]
     if others or not results:
@@ -133,8 +142,10 @@ def _tool_choice(
     fields: Fields = {"parallel_tool_calls": not choice.get("disable_parallel_tool_use")}
     kind = str(choice.get("type"))
     name = choice.get("name")
+    needs_hosted_tool = kind == "any" and not tools
     for tool in hosted:
-        if (kind == "tool" and tool.get("name") == name) or (kind == "any" and not tools):
+        is_named = kind == "tool" and tool.get("name") == name
+        if is_named or needs_hosted_tool:
             raise Unsupported("tool_choice", tool["type"], OWN_TOOLS)
     if kind == "tool":
         named = [tool for tool in tools if tool["function"]["name"] == name]

@@ -53,7 +53,9 @@ class _Block:
             arguments = from_json(text, allow_partial=True)
         except ValueError:
             arguments = None
-        return self.head | {"input": arguments if isinstance(arguments, dict) else {}}
+        if not isinstance(arguments, dict):
+            arguments = {}
+        return self.head | {"input": arguments}
 
 
 class MessageWriter:
@@ -89,8 +91,10 @@ class MessageWriter:
         return to_json(self._message(usage) | {"content": content} | self._stop())
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
-        if not self._has_started and (usage := reported_usage(event)) and usage.input:
-            self._first_usage = Usage(usage.input, 0, min(usage.cached, usage.input))
+        if not self._has_started:
+            usage = reported_usage(event)
+            if usage is not None and usage.input:
+                self._first_usage = Usage(usage.input, 0, min(usage.cached, usage.input))
         return self._started(self._take(event))
 
     def end(self, usage: Usage) -> bytes:
@@ -102,6 +106,7 @@ class MessageWriter:
         return _encoded([anthropic_error(status, message)])
 
     def _started(self, events: list[Fields]) -> bytes:
+        """Encode events. The stream's first events are preceded by `message_start`."""
         if not self._has_started:
             self._has_started = True
             events = [
@@ -111,6 +116,7 @@ class MessageWriter:
         return _encoded(events)
 
     def _take(self, piece: Mapping[str, Any]) -> list[Fields]:
+        """Add the output in a server's answer or event. Returns the events for the client."""
         if self._is_empty:
             self._last_choice = {"finish_reason": "length"}
             return []
@@ -134,8 +140,11 @@ class MessageWriter:
         return events
 
     def _write(self, head: Fields, text: str) -> list[Fields]:
-        events = [] if self._blocks and self._blocks[-1].head == head else self._begin(head)
-        return [*events, self._blocks[-1].write(text)]
+        events: list[Fields] = []
+        if not self._blocks or self._blocks[-1].head != head:
+            events = self._begin(head)
+        events.append(self._blocks[-1].write(text))
+        return events
 
     def _call(self, index: object, call: Mapping[str, Any]) -> list[Fields]:
         function = call.get("function") or {}
@@ -143,17 +152,22 @@ class MessageWriter:
         call_id = call.get("id")
         arguments = function.get("arguments")
         events: list[Fields] = []
+        known_id, block = self._calls.get(index, (None, None))
         # Some servers send index 0 for all calls, others a new id with each piece of a call.
-        if index not in self._calls or (name and call_id and call_id != self._calls[index][0]):
+        names_another_call = name and call_id and call_id != known_id
+        if block is None or names_another_call:
             # Generate an id, because clients need unique ids and some servers repeat theirs.
             own_id = f"toolu_{self._id}_{len(self._blocks)}"
             events = self._begin(
                 {"type": "tool_use", "id": own_id, "name": name or "", "input": {}}
             )
-            self._calls[index] = call_id, self._blocks[-1]
+            block = self._blocks[-1]
+            self._calls[index] = call_id, block
         if isinstance(arguments, dict):
             arguments = to_json(arguments).decode()
-        return [*events, self._calls[index][1].write(arguments)] if arguments else events
+        if arguments:
+            events.append(block.write(arguments))
+        return events
 
     def _begin(self, head: Fields) -> list[Fields]:
         start = {"type": "content_block_start", "index": len(self._blocks), "content_block": head}
@@ -162,7 +176,9 @@ class MessageWriter:
         return events
 
     def _end_block(self) -> list[Fields]:
-        return [{"type": "content_block_stop", "index": last.index} for last in self._blocks[-1:]]
+        if not self._blocks:
+            return []
+        return [{"type": "content_block_stop", "index": self._blocks[-1].index}]
 
     def _stop(self) -> Fields:
         choice = self._last_choice
@@ -171,7 +187,8 @@ class MessageWriter:
         matched = choice.get("stop_reason") or choice.get("matched_stop")
         if reason is None and not self._calls and isinstance(matched, str):
             return {"stop_reason": "stop_sequence", "stop_sequence": matched}
-        reason = reason or ("tool_use" if self._calls else "end_turn")
+        if reason is None:
+            reason = "tool_use" if self._calls else "end_turn"
         return {"stop_reason": reason, "stop_sequence": None}
 
     def _message(self, usage: Usage) -> Fields:

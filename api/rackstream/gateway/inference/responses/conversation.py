@@ -44,22 +44,16 @@ def to_messages(instructions: object, given: object) -> list[Fields]:
         given = [{"role": "user", "content": given}]
     if not isinstance(given, list) or not given:
         raise Malformed("input", given, "a non-empty string or list")
-    messages: list[Fields] = [{"role": "system", "content": instructions}] if instructions else []
+    messages: list[Fields] = []
+    if instructions:
+        messages.append({"role": "system", "content": instructions})
     for number, item in enumerate(given):
         place = f"input[{number}]"
         if not isinstance(item, dict):
             raise Malformed(place, item, "an item")
         kind = str(item.get("type") or "message")
         if kind == "message":
-            role = item.get("role")
-            is_new = is_question(messages, role == "user" and number == len(given) - 1)
-            text = text_of(item.get("content"), f"{place}.content", is_question=is_new)
-            if role in ("user", "system", "developer"):
-                messages.append({"role": "user" if role == "user" else "system", "content": text})
-            elif role == "assistant":
-                _append(_assistant(messages), "content", text)
-            else:
-                raise Malformed(f"{place}.role", role, "user, assistant, system or developer")
+            _add_message(messages, item, place, is_last=number == len(given) - 1)
         elif kind == "reasoning":
             if text := _reasoning(item, place):
                 _append(_assistant(messages), "reasoning_content", text)
@@ -83,6 +77,22 @@ def to_messages(instructions: object, given: object) -> list[Fields]:
             # vLLM and Ollama read this name, llama.cpp and SGLang the other.
             message["reasoning"] = message["reasoning_content"]
     return arranged(messages)
+
+
+def _add_message(
+    messages: list[Fields], item: Mapping[str, Any], place: str, *, is_last: bool
+) -> None:
+    role = item.get("role")
+    is_new = role == "user" and is_question(messages, is_last)
+    text = text_of(item.get("content"), f"{place}.content", is_question=is_new)
+    if role == "user":
+        messages.append({"role": "user", "content": text})
+    elif role in ("system", "developer"):
+        messages.append({"role": "system", "content": text})
+    elif role == "assistant":
+        _append(_assistant(messages), "content", text)
+    else:
+        raise Malformed(f"{place}.role", role, "user, assistant, system or developer")
 
 
 def _call(item: Mapping[str, Any], place: str) -> Fields:

@@ -100,7 +100,8 @@ class OutputItem:
             return shape | {self.form.text: text}
         if self.is_portable and text:
             shape["encrypted_content"] = portable_reasoning(text)
-        return shape | {"content": [self._part(text)] if text else []}
+        shape["content"] = [self._part(text)] if text else []
+        return shape
 
     def begin(self) -> list[Fields]:
         """Return the events that announce the item."""

@@ -87,17 +87,19 @@ class ResponseRequest:
             "text": {"format": text_format},
             "tools": tools.offered,
         }
-        return cls(chat, settings, _REASONING in include, tools)
+        return cls(chat, settings, has_portable_reasoning=_REASONING in include, tools=tools)
 
 
 def _settings(fields: Mapping[str, Any]) -> Fields:
     parallel = fields.get("parallel_tool_calls")
+    if parallel is None:
+        parallel = True
     return {
         "instructions": fields.get("instructions"),
         "max_output_tokens": fields.get("max_output_tokens"),
         "metadata": _metadata(fields.get("metadata")),
         "model": fields.get("model"),
-        "parallel_tool_calls": True if parallel is None else parallel,
+        "parallel_tool_calls": parallel,
         "previous_response_id": None,
         "store": False,
         "temperature": fields.get("temperature"),
@@ -115,7 +117,9 @@ def _given_tools(fields: Mapping[str, Any]) -> list[object]:
     """Collect the tools in the request's `tools` field, and any that its `input` items add."""
     tools = parse_list(fields.get("tools") or [], "tools").copy()
     given = fields.get("input")
-    for item in given if isinstance(given, list) else ():
+    if not isinstance(given, list):
+        return tools
+    for item in given:
         if isinstance(item, dict) and item.get("type") in _ADDING_TOOLS:
             tools += parse_list(item.get("tools"), "input.tools")
     return tools
@@ -133,7 +137,7 @@ def _response_format(text_format: object) -> Fields | None:
             for name in ("name", "description", "schema", "strict")
             if text_format.get(name) is not None
         }
-        return {"type": kind, kind: schema}
+        return {"type": "json_schema", "json_schema": schema}
     raise Malformed("text.format", text_format, "type text, json_object or json_schema")
 
 
@@ -144,7 +148,7 @@ def _metadata(given: object) -> Fields:
         raise Malformed("metadata", given, "an object of strings")
     if len(given) > _MAX_METADATA:
         raise Oversized("entries of metadata", len(given), _MAX_METADATA)
-    longest = max((len(text) for entry in given.items() for text in entry), default=0)
+    longest = max(map(len, [*given.keys(), *given.values()]), default=0)
     if longest > _MAX_METADATA_CHARS:
         raise Oversized("characters in an entry of metadata", longest, _MAX_METADATA_CHARS)
     return given

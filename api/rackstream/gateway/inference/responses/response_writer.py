@@ -53,7 +53,8 @@ class ResponseWriter:
 
     def whole(self, completion: bytes, usage: Usage) -> bytes:
         self._take(parse_answer(completion))
-        return to_json(self._end(usage)[-1]["response"])
+        last_event = self._end(usage)[-1]
+        return to_json(last_event["response"])
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
         return self._encoded(self._take(event))
@@ -75,8 +76,11 @@ class ResponseWriter:
     def _encoded(self, events: Iterable[Fields]) -> bytes:
         if not self._sequence:
             response = self._response("in_progress", None)
-            begun = ("response.created", "response.in_progress")
-            events = [*({"type": name, "response": response} for name in begun), *events]
+            events = [
+                {"type": "response.created", "response": response},
+                {"type": "response.in_progress", "response": response},
+                *events,
+            ]
         encoded = bytearray()
         for event in events:
             shape = event | {"sequence_number": self._sequence}
@@ -85,18 +89,21 @@ class ResponseWriter:
         return bytes(encoded)
 
     def _take(self, piece: Mapping[str, Any]) -> list[Fields]:
+        """Add the output in a server's answer or event. Returns the events for the client."""
         if piece.get("usage"):
             self._claimed = piece["usage"]
         events: list[Fields] = []
         for choice in piece.get("choices") or ():
             output = choice.get("delta") or choice.get("message") or {}
             for form, names in _TEXTS:
-                text = next((output[name] for name in names if output.get(name)), None)
-                if text:
-                    events += self._write(form, text)
+                for name in names:
+                    if output.get(name):
+                        events += self._write(form, output[name])
+                        break
             for position, call in enumerate(output.get("tool_calls") or ()):
                 events += self._call(call.get("index", position), call)
-            self._finish = choice.get("finish_reason") or self._finish
+            if choice.get("finish_reason"):
+                self._finish = choice["finish_reason"]
         return events
 
     def _write(self, form: Form, text: str) -> list[Fields]:
@@ -126,11 +133,19 @@ class ResponseWriter:
         if isinstance(arguments, dict):
             # Older releases of TGI send an object.
             arguments = to_json(arguments).decode()
-        return events + item.write(arguments) if arguments else events
+        if arguments:
+            events += item.write(arguments)
+        return events
 
     def _begin(self, form: Form, details: Fields) -> OutputItem:
         is_portable = form is REASONING and self._request.has_portable_reasoning
-        item = OutputItem(form, self._id, len(self._items), details, is_portable)
+        item = OutputItem(
+            form=form,
+            response_id=self._id,
+            index=len(self._items),
+            details=details,
+            is_portable=is_portable,
+        )
         self._items.append(item)
         return item
 
@@ -145,13 +160,21 @@ class ResponseWriter:
         events: list[Fields] = []
         for item in self._items:
             if item.status == "in_progress":
-                events += item.end(status if item is self._items[-1] else "completed")
+                # Only the last item can have been cut off.
+                item_status = status if item is self._items[-1] else "completed"
+                events += item.end(item_status)
         response = self._response(status, usage)
         if reason is not None:
             response["incomplete_details"] = {"reason": reason}
         return [*events, {"type": f"response.{status}", "response": response}]
 
     def _response(self, status: str, usage: Usage | None) -> Fields:
+        """Build the response object. `usage` is None at a stream's start, which shows no output."""
+        output = []
+        usage_json = None
+        if usage is not None:
+            output = [item.to_json() for item in self._items]
+            usage_json = _usage(usage, self._claimed)
         return {
             "id": f"resp_{self._id}",
             "object": "response",
@@ -160,8 +183,8 @@ class ResponseWriter:
             "error": None,
             "incomplete_details": None,
             **self._request.settings,
-            "output": [item.to_json() for item in self._items] if usage is not None else [],
-            "usage": None if usage is None else _usage(usage, self._claimed),
+            "output": output,
+            "usage": usage_json,
         }
 
 
@@ -169,7 +192,9 @@ def _usage(usage: Usage, claimed: Mapping[str, Any]) -> Fields:
     """Format the charged usage, and add the reasoning tokens that the server reports."""
     details = claimed.get("completion_tokens_details")
     count = details.get("reasoning_tokens") if isinstance(details, dict) else None
-    count = count or claimed.get("reasoning_tokens")  # SGLang has it here.
+    if not count:
+        # SGLang reports the count at the top level.
+        count = claimed.get("reasoning_tokens")
     reasoning = count if type(count) is int and count > 0 else 0
     return {
         "input_tokens": usage.input,

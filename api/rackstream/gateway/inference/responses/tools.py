@@ -47,23 +47,27 @@ class Tools:
             kind = string_of(tool, "type", "tools")
             if kind == "namespace":
                 namespace = string_of(tool, "name", "tools")
-                about = tool.get("description")
-                for number, member in enumerate(parse_list(tool.get("tools"), "tools.tools")):
+                description = tool.get("description")
+                for member in parse_list(tool.get("tools"), "tools.tools"):
+                    self._add(parse_object(member, "tools"), namespace, description)
                     # The namespace is described once, since the customer pays for each token.
-                    self._add(parse_object(member, "tools"), namespace, None if number else about)
+                    description = None
             elif kind in _CALLABLE:
-                self._add(tool, None, None)
+                self._add(tool, namespace=None, namespace_description=None)
             else:
                 self.ignored.append(kind)
                 continue
             defaults = {"parameters": None, "strict": None} if kind == "function" else {}
             self.offered.append(defaults | tool)
 
-    def _add(self, tool: Mapping[str, Any], namespace: str | None, about: object) -> None:
+    def _add(
+        self, tool: Mapping[str, Any], namespace: str | None, namespace_description: object
+    ) -> None:
         parse_object(tool.get("parameters") or {}, "parameters")
         call = {"type": "function_call", "name": string_of(tool, "name", "tools")}
-        call |= {"namespace": namespace} if namespace else {}
-        texts = [about, tool.get("description")]
+        if namespace:
+            call["namespace"] = namespace
+        texts = [namespace_description, tool.get("description")]
         if tool.get("type") == "custom":
             call["type"] = "custom_tool_call"
             form = parse_object(tool.get("format") or {}, "tools.format")
@@ -94,7 +98,7 @@ class Tools:
         elif kind not in (None, "allowed_tools"):
             raise Unsupported("tool_choice", kind, OWN_TOOLS)
         else:
-            if isinstance(given, dict) and kind:
+            if isinstance(given, dict) and kind == "allowed_tools":
                 choice = given.get("mode")
                 names = self._allowed(given.get("tools"))
             if choice not in (None, "auto", "none", "required"):
@@ -107,17 +111,25 @@ class Tools:
         return {"tools": tools, "tool_choice": choice}
 
     def _allowed(self, given: object) -> list[str]:
+        """Return the functions that `allowed_tools` names, directly or by their namespace."""
         place = "tool_choice.tools"
         tools = [parse_object(tool, place) for tool in parse_list(given, place)]
         names = {function_name(tool, place) for tool in tools if "name" in tool}
-        return [name for name, call in self.calls.items() if names & {name, call.get("namespace")}]
+        return [
+            name
+            for name, call in self.calls.items()
+            if name in names or call.get("namespace") in names
+        ]
 
 
 def function_name(call: Mapping[str, Any], place: str) -> str:
     """Return the function name for a tool: `namespace__name`, or `name` without a namespace."""
     name = string_of(call, "name", place)
     namespace = call.get("namespace")
-    return f"{str(namespace).removesuffix('__')}__{name}" if namespace else name
+    if not namespace:
+        return name
+    prefix = str(namespace).removesuffix("__")
+    return f"{prefix}__{name}"
 
 
 def free_text(arguments: str) -> str:
@@ -126,7 +138,10 @@ def free_text(arguments: str) -> str:
     with suppress(ValueError):
         found = from_json(arguments, allow_partial="trailing-strings")
         if isinstance(found, dict):
-            text = found.get("input", next(iter(found.values())) if len(found) == 1 else None)
+            if len(found) == 1:
+                (text,) = found.values()
+            else:
+                text = found.get("input")
             if isinstance(text, str):
                 return text
     return arguments
