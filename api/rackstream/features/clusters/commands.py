@@ -321,7 +321,15 @@ async def schedule_spec(
         if manifest is None:
             raise click.UsageError("--replacements needs --gpus")
         pairs = (*replacements.read(log), *pairs)
-    change = await wanted_change(run, cluster_id, manifest, pairs, changes, start, reporter)
+    change = await wanted_change(
+        run=run,
+        cluster_id=cluster_id,
+        manifest=manifest,
+        pairs=pairs,
+        changes=changes,
+        start=start,
+        reporter=reporter,
+    )
     if reporter is not None and change.gpus is not None:
         held_chips.require_free(reporter, change.gpus)
     plan = await plans.schedule_spec(run.platform, run.address, change)

@@ -114,25 +114,28 @@ def _listed(page: ClusterPage) -> ListedCluster:
     share = page.reading.share
     paid = page.paid
     measured = reading.reports.meters
-    contracted = measured.contracted_gpu_seconds if page.measured_until else 0
-
-    def part(gpu_seconds: int) -> int | None:
-        return gpu_seconds * BPS // contracted if contracted else None
-
+    contracted = measured.contracted_gpu_seconds
+    availability_bps = None
+    billable_bps = None
+    if page.measured_until and contracted:
+        availability_bps = measured.available_gpu_seconds * BPS // contracted
+        if page.is_billing_known:
+            billable_bps = measured.billable_gpu_seconds * BPS // contracted
+    rates = paid.rates if paid else ()
     return ListedCluster.from_record(
         reading.spec,
         reading.reports,
         cluster_id=reading.id,
-        name=share and share.name,
-        symbol=share and share.symbol,
+        name=share.name if share else None,
+        symbol=share.symbol if share else None,
         share=reading.registered.share,
         status=reading.registered.status.name.lower(),
         assurance=AssuranceAnswer.from_record(reading.assurance),
         received_usd6=reading.income.received,
         streamed_usd6=paid.usd6 if paid else 0,
-        rates=income_rates(paid.rates if paid else ()),
-        availability_bps=part(measured.available_gpu_seconds),
-        billable_bps=part(measured.billable_gpu_seconds) if page.is_billing_known else None,
+        rates=income_rates(rates),
+        availability_bps=availability_bps,
+        billable_bps=billable_bps,
     )
 
 

@@ -25,18 +25,21 @@ def cluster_lines(
     prefix = f"{section}." if section else ""
     dollars = model.dollars * count
     rent_usd6 = model.rent_cents * 10_000
+    heading = [f"[{section}]"] if section else []
+    manifest_line = [line("gpuManifest", manifest, "the list of GPUs")] if manifest else []
+    count_line = [] if manifest else [line("gpuCount", count)]
     return [
-        *([f"[{section}]"] if section else []),
+        *heading,
         line("name", name, "of the share; it can never change"),
         line("symbol", "RACK1", "at most 11 characters; it can never change"),
         line("authorisedShares", max(dollars // 100, 1), "the most that can ever be issued"),
-        *([line("gpuManifest", manifest, "the list of GPUs")] if manifest else []),
+        *manifest_line,
         line("documents", [], 'such as ["title.pdf"]; their digests go on chain'),
         "",
         f"# Rough figures for {count} × {model.name}. Replace them with your own.",
         f"[{prefix}spec]",
         line("gpuModel", model.name),
-        *([] if manifest else [line("gpuCount", count)]),
+        *count_line,
         line("region", "unnamed", "where the GPUs are, such as eu-north-1"),
         line("maxPower", f"{model.max_watts} W", "of one GPU; more is never paid for"),
         line("idlePower", f"{model.idle_watts} W"),

@@ -126,16 +126,28 @@ def loans_answer(
     calls: Sequence[PendingCall],
 ) -> LoansAnswer:
     """Build the answer. `reading` is None if the cluster's shares were issued directly."""
+    if reading is None:
+        return LoansAnswer(
+            block=block,
+            cluster_id=cluster_id,
+            debt_usd6=0,
+            value_usd6=0,
+            loan_to_value_bps=None,
+            coverage=None,
+            loans=[],
+            waiting_calls=[waiting_call(call, {}) for call in calls],
+            promises=[],
+        )
     return LoansAnswer(
         block=block,
         cluster_id=cluster_id,
-        debt_usd6=reading.financing.debt_usd6 if reading else 0,
-        value_usd6=reading.value_usd6 if reading else 0,
-        loan_to_value_bps=reading.loan_to_value_bps if reading else None,
-        coverage=reading.coverage if reading else None,
-        loans=_loans(reading, block) if reading else [],
-        waiting_calls=[waiting_call(call, reading.debts_usd6 if reading else {}) for call in calls],
-        promises=reading.promises if reading else [],
+        debt_usd6=reading.financing.debt_usd6,
+        value_usd6=reading.value_usd6,
+        loan_to_value_bps=reading.loan_to_value_bps,
+        coverage=reading.coverage,
+        loans=_loans(reading, block),
+        waiting_calls=[waiting_call(call, reading.debts_usd6) for call in calls],
+        promises=reading.promises,
     )
 
 

@@ -289,17 +289,18 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):
         return
     bid = dollars(sale.bids[0].amount_usd6)
-    each = describe_per_share(sale.division, cluster.share.supply if cluster.share else 0)
+    supply = cluster.share.supply if cluster.share else 0
+    per_share = describe_per_share(sale.division, supply)
     if sale.lot is None:
         text = (
             f"This cluster was sold for {bid} and earns nothing more: its lenders get"
-            f" {dollars(sale.division.lenders_usd6)}, and holders {each}."
+            f" {dollars(sale.division.lenders_usd6)}, and holders {per_share}."
         )
         yield Notice(Kind.SOLD, ALERT, cluster.id, text, action, since=_end(cluster))
         return
     ends = sale.lot.ends_at if stage is Stage.BIDDING else None
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
-    outcome = f"and the leading bid of {bid} would leave holders {each}"
+    outcome = f"and the leading bid of {bid} would leave holders {per_share}"
     if sale.is_below_floor:
         outcome = f"but needs a bid of {at_least(floor)}, the floor, and only {bid} is bid"
     text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."

@@ -245,16 +245,15 @@ class NoticeReader:
         notices = list(messages.warn_sale(cluster, sale, block.time)) if sale else []
         if cluster.registered.status is ClusterStatus.RETIRED:
             return notices
-        return [
-            *notices,
-            *messages.warn_offering(offering),
-            *messages.warn_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id)),
-            *(messages.warn_loans(loans, block.time) if loans else ()),
-            *messages.warn_calls(
-                cluster.id, calls or (), loans.debts_usd6 if loans else {}, block.time
-            ),
-            *(messages.warn_votes(votes, block.time) if votes else ()),
-        ]
+        notices += messages.warn_offering(offering)
+        notices += messages.warn_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id))
+        if loans:
+            notices += messages.warn_loans(loans, block.time)
+        debts = loans.debts_usd6 if loans else {}
+        notices += messages.warn_calls(cluster.id, calls or (), debts, block.time)
+        if votes:
+            notices += messages.warn_votes(votes, block.time)
+        return notices
 
     @cached()
     async def _scheduled_spec(self, block: Block, id_: ClusterId) -> tuple[ClusterSpec, int] | None:

@@ -82,32 +82,32 @@ async def subscribe(
         )
     found = await read_offering(platform, cluster_id)
     sheet = await OfferingReader(platform).term_sheet(found, await platform.client.block())
-    known = await platform.identity.attestation_of(investor)
-    for_another = (
-        f"Warning: The shares, and any refund, go to {investor}, not to the account that pays."
-    )
+    attestation = await platform.identity.attestation_of(investor)
+    approval = await platform.approval(sender, offering, cost)
+    terms = [str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")]
+    facts = [
+        ("You get", f"{counted(shares, 'share')} at {price(found.terms.price_usd6)}"),
+        ("Issuer’s forecast a year", sheet.outlook.return_range),
+        ("Withdraw until", utc(found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS)),
+    ]
+    if attestation:
+        lock_up = sheet.own_lock_up(attestation)
+        terms.append(lock_up)
+        facts.append(("Lock-up", lock_up))
+    terms += map(str, found.promises.holders)
+    if investor != sender:
+        terms.append(
+            f"Warning: The shares, and any refund, go to {investor}, not to the account that pays."
+        )
+    done_before = already if before and not in_all else None
     return Plan.of(
-        await platform.approval(sender, offering, cost),
+        approval,
         step,
-        terms=[
-            *(str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")),
-            *([sheet.own_lock_up(known)] if known else []),
-            *map(str, found.promises.holders),
-            *([] if investor == sender else [for_another]),
-        ],
-        done_before=already if before and not in_all else None,
+        terms=terms,
+        done_before=done_before,
         invests_in=[cluster_id],
         party="holders",
-        summary=Summary(
-            f"Subscribe to cluster {cluster_id}",
-            cost,
-            [
-                ("You get", f"{counted(shares, 'share')} at {price(found.terms.price_usd6)}"),
-                ("Issuer’s forecast a year", sheet.outlook.return_range),
-                ("Withdraw until", utc(found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS)),
-                *([("Lock-up", sheet.own_lock_up(known))] if known else []),
-            ],
-        ),
+        summary=Summary(f"Subscribe to cluster {cluster_id}", cost, facts),
     )
 
 

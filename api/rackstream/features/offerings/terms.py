@@ -189,21 +189,20 @@ class TermSheet:
         tariff = spec.tariff_usd6_per_kwh
         rate = spec.contracted_rate_usd6_per_gpu_hour
         hour = "an available GPU-hour" if self.pays_available_only else "a GPU-hour"
-        beyond = (
-            "More needs the holders’ vote"
-            if self.has_vote
-            else "Sponsor and trustee together can go beyond that"
-        )
-        caps = (
-            max(tariff, charter.maxTariffUsd6PerKwh),
-            max(rate, charter.maxContractedRateUsd6PerGpuHour),
-        )
-        rise = f"can raise it to {price(caps[0])} a kWh and {price(caps[1])} a GPU-hour"
+        if self.has_vote:
+            beyond = "More needs the holders’ vote"
+        else:
+            beyond = "Sponsor and trustee together can go beyond that"
+        max_tariff = max(tariff, charter.maxTariffUsd6PerKwh)
+        max_rate = max(rate, charter.maxContractedRateUsd6PerGpuHour)
+        if max_tariff > tariff or max_rate > rate:
+            rise = f"can raise it to {price(max_tariff)} a kWh and {price(max_rate)} a GPU-hour"
+        else:
+            rise = "cannot raise it"
         yield Term(
             "Running cost",
             f"The operator is paid first: {price(tariff)} a kWh and"
-            f" {price(rate)} {hour}. The trustee alone"
-            f" {rise if caps != (tariff, rate) else 'cannot raise it'}. {beyond}."
+            f" {price(rate)} {hour}. The trustee alone {rise}. {beyond}."
             " Each rise needs seven days’ notice.",
         )
         if spec.reserve_share_bps and spec.reserve_target_usd6:

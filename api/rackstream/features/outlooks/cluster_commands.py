@@ -45,12 +45,11 @@ async def list_clusters(run: Run) -> None:
         grave = [check.title for check in protections if check.standing == "warning"]
         ask = price(priced.price_usd6) if priced.price_usd6 else "–"
         rows.append((priced.cluster, [*marks(notices), *grave], (ask, returns)))
-    run.show(
-        document,
-        tables.clusters_table(rows, await run.platform.now())
-        if rows
-        else "No cluster is registered yet. `rackstream cluster register` registers one.",
-    )
+    if not rows:
+        hint = "No cluster is registered yet. `rackstream cluster register` registers one."
+        run.show(document, hint)
+        return
+    run.show(document, tables.clusters_table(rows, await run.platform.now()))
 
 
 @cluster.reads("view")

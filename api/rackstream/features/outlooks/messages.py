@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     """Format an outlook as table rows. Maps each figure's name to its value in each case."""
 
-    def month(number: int | None, otherwise: str) -> str:
-        return f"month {number}" if number else otherwise
+    def month(number: int | None) -> str:
+        return f"month {number}" if number else "never"
 
     def dscr(case: Case) -> str:
         bps = case.lowest_dscr_bps
@@ -34,13 +34,14 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     rows: dict[str, Callable[[Case], str]] = {
         "Money back": lambda case: dollars(case.back_usd6(invested_usd6)),
         "Return a year (IRR)": return_of,
-        **({"Return without income from outside": unbacked} if outlook.outside_usd6 else {}),
-        "Paid back in": lambda case: month(case.payback_month, "never"),
-        "Rent today that breaks even": break_even,
     }
+    if outlook.outside_usd6:
+        rows["Return without income from outside"] = unbacked
+    rows["Paid back in"] = lambda case: month(case.payback_month)
+    rows["Rent today that breaks even"] = break_even
     if outlook.deal.debts:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
-        rows["A loan defaults in"] = lambda case: month(case.default_month, "never")
+        rows["A loan defaults in"] = lambda case: month(case.default_month)
     return {name: [show(case) for case in outlook.cases] for name, show in rows.items()}
 
 
@@ -59,11 +60,16 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
         )
     elif income.outside_usd6:
         outside += "; none of it is for busy hours of this period"
-    largest = (
-        f"the largest brings {income.largest_bps // 100} % of what they paid"
-        if income.payers
-        else ""
-    )
+    largest = ""
+    if income.payers:
+        largest = f"the largest brings {income.largest_bps // 100} % of what they paid"
+    booked = f"until {utc(until)}" if until else "no lease is booked ahead"
+    if unpaid is None:
+        unpaid_hours = "Unknown"
+        unpaid_note = "the operator does not report which GPU time was paid for"
+    else:
+        unpaid_hours = _hours(unpaid)
+        unpaid_note = f"of {_hours(income.busy_gpu_seconds)} busy GPU-hours"
     return [
         ("Income check", title_of(found.income_check), describe_check(found.income_check)),
         ("Inference", dollars(income.inference_usd6), "before fees and royalties"),
@@ -76,18 +82,8 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
             f"{related} of the income, left out of yield and outlook",
         ),
         ("Unknown payers", dollars(income.unknown_usd6), "they paid through a contract"),
-        (
-            "Rent under contract",
-            dollars(found.contracted_usd6),
-            f"until {utc(until)}" if until else "no lease is booked ahead",
-        ),
-        (
-            "Busy, but not paid for",
-            "Unknown" if unpaid is None else _hours(unpaid),
-            "the operator does not report which GPU time was paid for"
-            if unpaid is None
-            else f"of {_hours(income.busy_gpu_seconds)} busy GPU-hours",
-        ),
+        ("Rent under contract", dollars(found.contracted_usd6), booked),
+        ("Busy, but not paid for", unpaid_hours, unpaid_note),
         ("A busy GPU-hour brought", _cents(income.per_busy_hour_usd6), "without related parties"),
     ]
 

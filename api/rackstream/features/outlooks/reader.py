@@ -88,7 +88,6 @@ class OutlookReader:
             asyncio.gather(self._leases.leases(block), self._leases.new_leases(block)),
         )
         sheet = await offerings.term_sheet(block, offering) if offering else None
-        forecast = sheet.forecast if sheet else None
         if sheet and not cluster.registered.first_epoch:
             outlook = sheet.outlook
         else:
@@ -117,22 +116,28 @@ class OutlookReader:
             for lease in book.leases_in(cluster.id)
             if lease.rent_from_usd6(now) and lease.lessee not in payers.related
         ]
-        agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6} if loans else ()
+        offices = dict(payers.offices)
+        if loans:
+            agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6}
+            if agents:
+                offices["lenders’ agent"] = sorted(agents)
+        income_check = await self._notices.income.check(payers, cluster_id)
+        forecast = None
+        if sheet and sheet.forecast:
+            forecast = Document.of(cluster_id, "forecast.toml", sheet.forecast.document)
         return Prospects(
             block=block,
             cluster_id=cluster_id,
             outlook=outlook,
             income=payers.income,
-            income_check=await self._notices.income.check(payers, cluster_id),
-            offices={**payers.offices, **({"lenders’ agent": sorted(agents)} if agents else {})},
+            income_check=income_check,
+            offices=offices,
             contracted_usd6=sum(lease.rent_from_usd6(now) for lease in leases),
             contracted_until=max(
                 (lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None
             ),
             index_usd6=index_usd6,
-            forecast=Document.of(cluster_id, "forecast.toml", forecast.document)
-            if forecast
-            else None,
+            forecast=forecast,
         )
 
 

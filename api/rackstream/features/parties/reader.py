@@ -90,19 +90,30 @@ class PartyReader:
     async def _party(self, office: str, address: Address, waits: bool) -> Party:
         names = await self._names.get()
         own = names.get(address)
-        namesakes = [
-            other.signer
-            for other in names.values()
-            if own and other is not own and skeleton(other.name) == skeleton(own.name)
-        ]
+        name = None
+        website = None
+        contact = None
+        namesakes = []
+        if own:
+            name = own.name
+            website = own.url or None
+            contact = own.contact or None
+            namesakes = [
+                other.signer
+                for other in names.values()
+                if other is not own and skeleton(other.name) == skeleton(own.name)
+            ]
+        record = None
+        if office == "operator":
+            record = await self._record(address, waits)
         return Party(
             office=office,
             address=address,
-            name=own.name if own else None,
-            website=own.url if own and own.url else None,
-            contact=own.contact if own and own.contact else None,
+            name=name,
+            website=website,
+            contact=contact,
             namesakes=namesakes,
-            record=await self._record(address, waits) if office == "operator" else None,
+            record=record,
         )
 
     async def _record(self, operator: Address, waits: bool) -> Record | None:

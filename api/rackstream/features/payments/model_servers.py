@@ -180,18 +180,27 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
     models = dict[str, Model]()
     for name in names:
         report = await read_report(ask, name)
+        kind = None
+        context_tokens = None
         if report is not None:
             software = software or report.software.value
             slots = slots or report.slots
-        kind = (report and report.kind) or await probe_kind(ask, name) or Kind.CHAT
-        template = await measure_template(ask, name, report) if kind is Kind.CHAT else 0
-        if kind is Kind.CHAT and software == Software.OLLAMA:
-            template += _OLLAMA_TEMPLATE_TOKENS
-        public = name if _public_name(name) in models else _public_name(name)
-        context_tokens = None if report is None else report.context_tokens
+            kind = report.kind
+            context_tokens = report.context_tokens
+        if kind is None:
+            kind = await probe_kind(ask, name) or Kind.CHAT
+        template = 0
+        if kind is Kind.CHAT:
+            template = await measure_template(ask, name, report)
+            if software == Software.OLLAMA:
+                template += _OLLAMA_TEMPLATE_TOKENS
+        public = _public_name(name)
+        if public in models:
+            public = name
         models[public] = Model(public, name, kind, context_tokens, template)
-    # Ollama does not report OLLAMA_NUM_PARALLEL, which is 1 by default.
-    slots = slots or (1 if software == Software.OLLAMA else DEFAULT_SLOTS)
+    if not slots:
+        # Ollama does not report OLLAMA_NUM_PARALLEL, which is 1 by default.
+        slots = 1 if software == Software.OLLAMA else DEFAULT_SLOTS
     return ModelServer(url, software or "OpenAI-compatible server", slots, tuple(models.values()))
 
 

@@ -129,14 +129,17 @@ async def deploy(
             "hasRole", roles.ADMIN_ROLE, sender
         )
     hands_over = is_admin and sender != holders.admin
-    last = [_ROLES_TEXT, _HANDOVER_TEXT] if hands_over else [_ROLES_TEXT]
+    later = [_ROLES_TEXT]
+    if hands_over:
+        later.append(_HANDOVER_TEXT)
     if notice := await notice_for_offering(platform, holders.registrar):
         if is_admin and not admin_delay_seconds:
-            return Plan.of(notice, terms=terms, later=[f"Deploy {', '.join(missing)}.", *last])
+            return Plan.of(notice, terms=terms, later=[f"Deploy {', '.join(missing)}.", *later])
         missing.remove(OFFERING)
     if missing:
         name, *others = missing
-        later = [f"Deploy {', '.join(others)}.", *last] if others else last
+        if others:
+            later.insert(0, f"Deploy {', '.join(others)}.")
         return Plan.of(creation(platform, name, sender, holders.admin), terms=terms, later=later)
 
     authority = platform.authority
@@ -146,12 +149,12 @@ async def deploy(
             f"{len(calls)} role settings are missing, and {sender} is not the admin of the"
             f" Authority at {authority.address}: run this as its admin"
         )
-    handover = authority.step("renounceRole", roles.ADMIN_ROLE, sender, text=_HANDOVER_TEXT)
-    return Plan.of(
-        authority.step("multicall", calls, text=_ROLES_TEXT) if calls else None,
-        handover if hands_over else None,
-        terms=terms,
-    )
+    steps = []
+    if calls:
+        steps.append(authority.step("multicall", calls, text=_ROLES_TEXT))
+    if hands_over:
+        steps.append(authority.step("renounceRole", roles.ADMIN_ROLE, sender, text=_HANDOVER_TEXT))
+    return Plan.of(*steps, terms=terms)
 
 
 def missing_contracts(platform: Platform) -> list[str]:

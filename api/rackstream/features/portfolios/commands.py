@@ -14,6 +14,8 @@ from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, SixDecimals, Wallet
 
 if TYPE_CHECKING:
+    from rich.console import RenderableType
+
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -63,16 +65,17 @@ async def view(
     valuation = await reader.valuation(at, valued, daily_rates, now)
     positions = await reader.positions(at, valued)
     loans = await read_collateral(run.platform, owner)
-    parts = [
-        *([portfolio_table(page, now)] if page.rows else ()),
-        *([collateral_table(loans)] if loans else ()),
-        *(
-            [tables.positions_table(positions), *tables.valuation_tables(valuation)]
-            if positions
-            else ()
-        ),
-        *(describe_cost(lease, epoch_at(now)) for lease in account.leases),
-    ]
+    parts: list[RenderableType] = []
+    if page.rows:
+        parts.append(portfolio_table(page, now))
+    if loans:
+        parts.append(collateral_table(loans))
+    if positions:
+        parts.append(tables.positions_table(positions))
+        parts += tables.valuation_tables(valuation)
+    parts += [describe_cost(lease, epoch_at(now)) for lease in account.leases]
+    if not parts:
+        parts.append(f"{owner} has no shares and no income on this chain.")
     held = schemas.positions_answer(valued, positions)
     document = plain(portfolio_answer(at.block, valued.page)) | {
         "valuation": schemas.valuation_answer(at.block, valuation),
@@ -82,8 +85,7 @@ async def view(
         "trades": held.trades,
         "leases": [listed_lease(now, lease) for lease in account.leases],
     }
-    nothing = f"{owner} has no shares and no income on this chain."
-    run.show(document, *map(str, notices), *(parts or [nothing]))
+    run.show(document, *map(str, notices), *parts)
 
 
 @portfolio.reads("notices", has_account=True)

@@ -171,7 +171,11 @@ def value_shares(
     units = held_units(account)[cluster_id]
     rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
     loans = [loan for loan in account.own_loans if loan.history.id.cluster_id == cluster_id]
-    trades = [e for e in account.entries if e.cluster_id == cluster_id and e.kind in _TRADES]
+    trades = [
+        entry
+        for entry in account.entries
+        if entry.cluster_id == cluster_id and entry.kind in _TRADES
+    ]
     paid = -sum(min(trade.usd6, 0) for trade in trades)
     returned = sum(max(trade.usd6, 0) for trade in trades)
     returned += account.proceeds_usd6.get(cluster_id, 0)
@@ -189,13 +193,19 @@ def value_shares(
             returned += subscription.refunded_usd6 + row.reading.refundable_usd6
             waiting += row.reading.refundable_usd6
             bought += subscription.shares * UNIT
-            unexplained -= subscription.shares * UNIT if subscription.is_allotted else 0
-            kind = kind if subscription.is_allotted or units else PositionKind.SUBSCRIPTION
+            if subscription.is_allotted:
+                unexplained -= subscription.shares * UNIT
+            elif not units:
+                kind = PositionKind.SUBSCRIPTION
     pledged = sum(row.account.encumbered for row in rows) + sum(loan.shares for loan in loans)
     # A retired cluster's shares are worth their proceeds, and need no bid.
     unbid = 0 if cluster_id in account.proceeds_usd6 else units - units_of(bids)
-    auctioned = 0 if auction_usd6 is None else unbid
-    unbid -= auctioned
+    auctioned = 0
+    auctioned_usd6 = 0
+    if auction_usd6 is not None:
+        auctioned = unbid
+        auctioned_usd6 = auctioned * auction_usd6 // UNIT
+        unbid = 0
     notes = (
         (pledged, f"{share_count(pledged)} pledged."),
         (on_order, f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."),
@@ -211,7 +221,7 @@ def value_shares(
         returned_usd6=returned,
         income_usd6=sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
         book_usd6=units * book_usd6 // UNIT + on_order,
-        bid_usd6=cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
+        bid_usd6=cost_of(bids) + auctioned_usd6 + on_order,
         units=units,
         unbid_units=unbid,
         waiting_usd6=waiting,
@@ -253,17 +263,28 @@ def value_loans(
 ) -> Position:
     """Value an account's loans to one cluster. Debt still unpaid when it retires counts as lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
-    lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
+    lent = [
+        entry
+        for entry in account.entries
+        if entry.cluster_id == cluster_id and entry.kind == EntryKind.LOAN
+    ]
     paid = -sum(entry.usd6 for entry in lent)
     owed = sum(loan.owed_usd6 for loan in loans)
     received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
     bought = sum(entry.units for entry in lent)
     transferred = sum(loan.vault_shares for loan in loans) - bought
-    # Payments cover interest first.
-    interest = 0 if transferred else max(min(received, owed + received - paid), 0)
-    notes = ["Gain without the part that was transferred."] if transferred else []
-    notes += [f"{dollars(owed)} stayed unpaid."] if is_retired and owed else []
-    book = bid = 0 if is_retired else owed
+    notes = []
+    if transferred:
+        interest = 0
+        notes.append("Gain without the part that was transferred.")
+    else:
+        # Payments cover interest first.
+        accrued = owed + received - paid
+        interest = max(min(received, accrued), 0)
+    if is_retired and owed:
+        notes.append(f"{dollars(owed)} stayed unpaid.")
+    book = 0 if is_retired else owed
+    bid = book
     if default and book:
         book = sum(default.covered_down(loan, default.book_usd6) for loan in loans)
         bid = sum(default.covered_down(loan, default.bid_usd6) for loan in loans)

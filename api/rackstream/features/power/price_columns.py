@@ -151,11 +151,15 @@ class PriceUnit:
     @classmethod
     def find(cls, text: str) -> PriceUnit | None:
         found = _PRICE_UNIT.search(text)
-        money = found[1].casefold() if found else ""
-        if not found or not (money in _DOLLARS | _HUNDREDTHS or _CURRENCY.fullmatch(found[1])):
+        if not found:
             return None
-        kwh = 1_000 if found[2] in "mM" else 1
-        return cls(found[0], money, kwh * (100 if money in _HUNDREDTHS else 1))
+        currency, energy_prefix = found.groups()
+        money = currency.casefold()
+        if money not in _DOLLARS | _HUNDREDTHS and not _CURRENCY.fullmatch(currency):
+            return None
+        kwh = 1_000 if energy_prefix in "mM" else 1
+        subunits = 100 if money in _HUNDREDTHS else 1
+        return cls(found.group(), money, kwh * subunits)
 
     @property
     def signs(self) -> tuple[str, ...]:
@@ -202,30 +206,42 @@ def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
     Raises Malformed, or Incoherent if the header, a cell or a title states a different unit.
     """
     place = rows.place("price")
-    texts = [place.label] if place.is_unit_given else [place.label, *cells]
-    if not place.is_unit_given and not any(map(PriceUnit.find, texts)):
-        # A title with a number before its unit states an amount, such as a fee.
-        texts += [t for t in rows.titles if PriceUnit.find(t) and not re.search(r"\d ?\S+/.Wh", t)]
-    unit = next(filter(None, map(PriceUnit.find, [given] if given else texts)), None)
+    texts = [place.label]
+    if not place.is_unit_given:
+        texts += cells
+        if not any(map(PriceUnit.find, texts)):
+            texts += filter(_states_unit, rows.titles)
+    sources = [given] if given else texts
+    unit = next(filter(None, map(PriceUnit.find, sources)), None)
     if unit is None:
         expected = "one such as USD/MWh or ct/kWh (--unit)"
         raise Malformed("the unit of the prices", given or place.label, expected)
     energies = set(_ENERGY.findall(f"{place.label} {unit.text}".casefold()))
-    others = [place.label] if given and len(energies) > 1 else list(filter(unit.contradicts, texts))
-    if others:
-        stated = PriceUnit.find(others[0])
+    if given and len(energies) > 1:
+        conflicts = [place.label]
+    else:
+        conflicts = [text for text in texts if unit.contradicts(text)]
+    if conflicts:
+        stated = PriceUnit.find(conflicts[0])
+        in_file = stated.text if stated else conflicts[0]
+        subject = "--unit" if given else "the unit"
         raise Incoherent(
-            f"{'--unit' if given else 'the unit'} is {unit.text}, but the file says"
-            f" {shown(stated.text if stated else others[0])}. If that is wrong,"
+            f"{subject} is {unit.text}, but the file says {shown(in_file)}. If that is wrong,"
             f" {rows.layout.remedy(place.setting('price', unit.text))}",
             value=unit.text,
-            limit=others[0],
+            limit=conflicts[0],
         )
     # A $ sign stands for whichever dollar the file names.
     codes = _CODES.intersection(money for text in texts for money in _moneys(text)) - {"usd"}
     if unit.money == "$" and codes:
-        return replace(unit, text=unit.text.replace("$", min(codes).upper()), money=min(codes))
+        code = min(codes)
+        return replace(unit, text=unit.text.replace("$", code.upper()), money=code)
     return unit
+
+
+def _states_unit(title: str) -> bool:
+    # A title with a number before its unit states an amount, such as a fee.
+    return PriceUnit.find(title) is not None and not re.search(r"\d ?\S+/.Wh", title)
 
 
 def stated_stamps(rows: Rows) -> str | None:

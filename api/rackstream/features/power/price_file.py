@@ -239,14 +239,19 @@ def _signed_amounts(
     for row, cell in cells:
         text = currency.sub("", cell, count=1).strip()
         negative = _NEGATIVE.fullmatch(text)
-        signs.append(-1 if negative else 1)
-        unsigned.append((row, "".join(filter(None, negative.groups())) if negative else text))
+        sign = 1
+        if negative:
+            sign = -1
+            text = "".join(negative.groups(default=""))
+        signs.append(sign)
+        unsigned.append((row, text))
     # Allow decimal commas: a workbook can hold "85,12" as text, although its lines have commas.
     has_commas = any(_DECIMAL_COMMA.fullmatch(text) for _, text in unsigned)
+    separator = ";" if has_commas else rows.separator
     amounts = parse_amounts(
         unsigned,
         "price",
-        ";" if has_commas else rows.separator,
+        separator,
         rows.layout,
         max_amount=max_amount,
         is_rounded_to_nearest=True,

@@ -102,11 +102,16 @@ class PriceTimes:
         rows = self._rows
         given = self._zone
         place = self._rows.place("time")
-        texts, in_rows = [place.label], "" if "" in names else ", ".join(sorted(names))
+        texts = [place.label]
+        in_rows = "" if "" in names else ", ".join(sorted(names))
         if not place.is_unit_given:
-            texts += [rows.place("date").label if self._has_dates else "", in_rows]
+            date_label = rows.place("date").label if self._has_dates else ""
+            texts += [date_label, in_rows]
             texts += filter(_ABOUT_TIMES.match, rows.titles)
-        self._zone = next(filter(None, (zone_in(text, given) for text in texts)), given)
+        for text in texts:
+            if zone := zone_in(text, given):
+                self._zone = zone
+                break
         stated = place.unit if re.fullmatch("[A-Z]{1,4}T", place.unit) else in_rows
         if given and str(self._zone) != str(given):
             self.notes.append(f"The file's time zone is {self._zone}, so --zone does not apply.")
@@ -195,9 +200,11 @@ class PriceTimes:
         # A day on which the clocks change has an hour more or less.
         counts = (n for n in _PERIODS_A_DAY if abs(max(hours) - n) <= n // 24)
         are_periods = self._rows.place("time").is_named(PERIODS)
-        count = next(counts, 48 if are_periods else _LAST_HOUR)
+        usual_count = 48 if are_periods else _LAST_HOUR
+        count = next(counts, usual_count)
         if are_periods and count == _LAST_HOUR and self._stamps is None:
-            remedy = self._rows.layout.remedy("stamps=start" if 0 in hours else "stamps=end")
+            setting = "stamps=start" if 0 in hours else "stamps=end"
+            remedy = self._rows.layout.remedy(setting)
             raise TableRefused(
                 f"{self._name} stops at {max(hours)}, so it may count hours or half hours. Export"
                 f" whole days. If it counts hours, {remedy}",

@@ -46,11 +46,11 @@ _OFFSET: Final = re.compile(
 def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
     """Return the time zone that a text names, or None if that is unclear. If an abbreviation could
     mean several zones, the zone `given` is preferred."""
-    if len(places := _PLACE.findall(text)) == 1:
+    places = _PLACE.findall(text)
+    if len(places) == 1:
         with suppress(ZoneInfoNotFoundError, ValueError, OSError):
             return ZoneInfo(places[0])
-    short = _SPELLED.sub(r"\1\2T", text.upper() if text.islower() else text)
-    words = {name for word in _WORD.findall(short) for name in _SYNONYMS.get(word, word).split()}
+    words = _words_in(text)
     zones = {zone: _abbreviations(zone) for zone in (given, *map(ZoneInfo, _MARKETS)) if zone}
     for zone, names in zones.items():
         if len(names.keys() & words) > 1:
@@ -58,14 +58,39 @@ def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
     if offsets := _OFFSET.findall(text):
         (sign, hours, minutes), *others = offsets
         offset = timedelta(hours=int(hours), minutes=int(minutes or 0))
-        return None if others else timezone(offset if sign == "+" else -offset)
-    found: dict[str | None, tzinfo] = {"GMT": UTC} if re.search("(?i)utc|gmt", text) else {}
-    for zone, names in zones.items():
+        if others:
+            return None
+        if sign != "+":
+            offset = -offset
+        return timezone(offset)
+    found: dict[str | None, tzinfo] = {}
+    if re.search("(?i)utc|gmt", text):
+        found["GMT"] = UTC
+    if not given:
         # CST is also China's time.
-        for name in names.keys() & (words if given else words - {"CST"}):
-            local = given if given and min(zones[given].values()) == names[name] else zone
-            found.setdefault(name, local if name in _ALL_YEAR else timezone(names[name]))
-    return next(iter(found.values())) if len(set(found.values())) == 1 else None
+        words.discard("CST")
+    for zone, names in zones.items():
+        for name in names.keys() & words:
+            if name not in _ALL_YEAR:
+                found.setdefault(name, timezone(names[name]))
+            elif given and min(zones[given].values()) == names[name]:
+                found.setdefault(name, given)
+            else:
+                found.setdefault(name, zone)
+    if len(set(found.values())) != 1:
+        return None
+    return next(iter(found.values()))
+
+
+def _words_in(text: str) -> set[str]:
+    """Return the words that may name a time zone, with spelled-out names abbreviated."""
+    if text.islower():
+        text = text.upper()
+    abbreviated = _SPELLED.sub(r"\1\2T", text)
+    words: set[str] = set()
+    for word in _WORD.findall(abbreviated):
+        words.update(_SYNONYMS.get(word, word).split())
+    return words
 
 
 def _abbreviations(zone: tzinfo) -> dict[str | None, timedelta]:

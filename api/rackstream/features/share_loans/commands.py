@@ -11,6 +11,8 @@ from rackstream.kit.cli.options import SHARES, SixDecimals, Wallet, again_option
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
+    from rich.console import RenderableType
+
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.contract import ShareLoanId
     from rackstream.features.share_loans.plans.context import ShareLoanContext
@@ -45,19 +47,22 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     loans = list(book.open_loans(cluster_id))
     positions = await reader.positions(loans, context.moment)
     value = await reader.values.read(ClusterId(cluster_id), await run.platform.client.block())
-    run.show(
-        {
-            "offers": [schemas.listed_offer(offer) for offer in offers],
-            "shareLoans": [schemas.listed_loan(position) for position in positions],
-        },
-        tables.offers_table(cluster_id, offers)
-        if offers
-        else f"Cluster {cluster_id} has no offers of loans.",
-        tables.loans_table(cluster_id, positions)
-        if loans
-        else f"Cluster {cluster_id} has no open loans.",
-        *([tables.value_table(value)] if value else ()),
-    )
+    document = {
+        "offers": [schemas.listed_offer(offer) for offer in offers],
+        "shareLoans": [schemas.listed_loan(position) for position in positions],
+    }
+    parts: list[RenderableType] = []
+    if offers:
+        parts.append(tables.offers_table(cluster_id, offers))
+    else:
+        parts.append(f"Cluster {cluster_id} has no offers of loans.")
+    if loans:
+        parts.append(tables.loans_table(cluster_id, positions))
+    else:
+        parts.append(f"Cluster {cluster_id} has no open loans.")
+    if value:
+        parts.append(tables.value_table(value))
+    run.show(document, *parts)
 
 
 @share_loan.reads("view", has_account=True)
@@ -121,7 +126,14 @@ async def post_offer(
     from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft, plan_offer
 
     draft = LoanOfferDraft(
-        cluster_id, dollars, limit, rate_bps, notice_days, hours, min_dollars or 0, borrower
+        cluster_id=cluster_id,
+        amount_usd6=dollars,
+        limit_usd6_per_share=limit,
+        rate_bps=rate_bps,
+        notice_days=notice_days,
+        hours=hours,
+        min_usd6=min_dollars or 0,
+        taker=borrower,
     )
     await _send(run, await plan_offer(await _open(run, run.address), draft), again)
 

@@ -155,7 +155,15 @@ async def _trade(
     amount = shares or dollars or 0
     if price is not None:
         units = amount if dollars is None else amount * UNIT // (price or 1)
-        draft = OfferDraft(cluster_id, is_sale, units, price, hours, min_shares or 0, taker)
+        draft = OfferDraft(
+            cluster_id=cluster_id,
+            is_sale=is_sale,
+            shares=units,
+            price_usd6=price,
+            hours=hours,
+            min_shares=min_shares or 0,
+            taker=taker,
+        )
         await _send(run, await _planner(run).post(run.address, draft), again)
         return
     if min_shares or taker or hours != DEFAULT_HOURS:

@@ -80,10 +80,15 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
     warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
     best = quotes.bid if offer.is_sale else quotes.ask
     if best and best.terms.maker != offer.maker:
-        margin = best.terms.price_usd6 - offer.price_usd6
-        if margin >= 0 if offer.is_sale else margin <= 0:
+        if offer.is_sale:
+            verb = "sell"
+            is_as_good = best.terms.price_usd6 >= offer.price_usd6
+        else:
+            verb = "buy"
+            is_as_good = best.terms.price_usd6 <= offer.price_usd6
+        if is_as_good:
             warnings.append(
-                f"Warning: You can {'sell' if offer.is_sale else 'buy'} now for"
+                f"Warning: You can {verb} now for"
                 f" {price(best.terms.price_usd6)} a share, up to {share_count(best.covered)}."
                 " Offers are not matched: yours would wait until somebody takes it."
             )
@@ -125,10 +130,13 @@ def summarise_offer(offer: ShareOffer) -> Summary:
     facts = [
         ("If it is taken", f"{share_count(offer.shares)} at {price(offer.price_usd6)}"),
         ("Open until", utc(offer.expires_at)),
-        *([("Smallest trade", share_count(offer.min_shares))] if offer.min_shares else []),
-        *([("Only for", offer.taker)] if offer.reserved_for else []),
     ]
-    title = f"Offer to {'sell' if offer.is_sale else 'buy'} shares of cluster {offer.cluster_id}"
+    if offer.min_shares:
+        facts.append(("Smallest trade", share_count(offer.min_shares)))
+    if offer.reserved_for:
+        facts.append(("Only for", offer.taker))
+    verb = "sell" if offer.is_sale else "buy"
+    title = f"Offer to {verb} shares of cluster {offer.cluster_id}"
     return Summary(title, offer.quote_usd6(offer.shares), facts)
 
 
@@ -138,14 +146,17 @@ def _average(units: int, usd6: int) -> str:
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:
     """Describe the total of an order while the user types it."""
-    units = units_of(takes)
-    usd6 = cost_of(takes)
-    text = describe_order(order, takes)
-    if takes:
-        got = share_count(units) if order.is_purchase else cents(usd6)
-        given = cents(usd6) if order.is_purchase else share_count(units)
-        text = f"You get {got} for {given}."
-    return f"{text} {_unfilled(order, takes)}" if takes and order.rest(takes) else text
+    if not takes:
+        return describe_order(order, takes)
+    quantity = share_count(units_of(takes))
+    money = cents(cost_of(takes))
+    if order.is_purchase:
+        text = f"You get {quantity} for {money}."
+    else:
+        text = f"You get {money} for {quantity}."
+    if order.rest(takes):
+        text += f" {_unfilled(order, takes)}"
+    return text
 
 
 def _unfilled(order: Order, takes: Sequence[Take]) -> str:

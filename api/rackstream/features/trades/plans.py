@@ -175,7 +175,8 @@ class TradePlanner:
             try:
                 await check.require_possible(take.units, now)
             except TradeRefused as refusal:
-                refusals.extend(() if earlier else [refusal])
+                if not earlier:
+                    refusals.append(refusal)
                 return False
             return True
 
@@ -190,9 +191,10 @@ class TradePlanner:
         terms = [
             *await read_share_warnings(self._platform, cluster_id, order.is_purchase),
             *words.warn_order(order, takes, quotes),
-            *(f"A better offer is left out. {refusal.message}" for refusal in refusals[:1]),
-            words.describe_order(order, takes),
         ]
+        if refusals:
+            terms.append(f"A better offer is left out. {refusals[0].message}")
+        terms.append(words.describe_order(order, takes))
         steps = await self.steps(taker, takes)
         approval = steps[0] if steps[0].is_approval else None
         trades = [(take.offer.terms, take.units) for take in takes]

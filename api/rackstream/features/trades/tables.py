@@ -53,11 +53,13 @@ def price_cells(priced: PricedCluster) -> tuple[str, str]:
     usd6 = priced.price_usd6
     found = priced.share_yield
     if found is None:
-        return price(usd6) if usd6 else "–", "–"
+        price_cell = price(usd6) if usd6 else "–"
+        return price_cell, "–"
     unit = SECONDS_A_DAY if found.seconds >= SECONDS_A_DAY else EPOCH_SECONDS
-    notes = [f"{duration(found.seconds // unit * unit)} measured"]
-    if (after := found.after_write_off_bps) is not None:
-        notes.insert(0, f"{'-' if after < 0 else ''}{percent(abs(after), BPS)} after write-off")
-    return price(found.price_usd6), "\n".join(
-        [percent(found.bps, BPS), *(f"[dim]{note}[/dim]" for note in notes)]
-    )
+    lines = [percent(found.bps, BPS)]
+    net_bps = found.after_write_off_bps
+    if net_bps is not None:
+        sign = "-" if net_bps < 0 else ""
+        lines.append(f"[dim]{sign}{percent(abs(net_bps), BPS)} after write-off[/dim]")
+    lines.append(f"[dim]{duration(found.seconds // unit * unit)} measured[/dim]")
+    return price(found.price_usd6), "\n".join(lines)

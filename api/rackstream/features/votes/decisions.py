@@ -89,12 +89,12 @@ class DecisionReader:
         Vehicle, or asks for a new trustee."""
         outer = VehicleCall(self.vehicle.address, data)
         if request := outer.arguments("HolderGovernor", "requestTrustee"):
-            return Decision(
-                f"Ask the registrar to appoint {request[0]} as trustee",
-                (("document's hash or name", to_hex(request[1])),),
-                effect=_NO_CHANGE if is_open else "",
-                rule="The registrar decides." if is_open else "",
-            )
+            trustee, document = request
+            title = f"Ask the registrar to appoint {trustee} as trustee"
+            details = (("document's hash or name", to_hex(document)),)
+            if not is_open:
+                return Decision(title, details)
+            return Decision(title, details, effect=_NO_CHANGE, rule="The registrar decides.")
         consent = outer.arguments("Vehicle", "consent")
         if consent is None:
             return Decision("A call that cannot be decoded", (("Data", to_hex(data)),))
@@ -121,7 +121,7 @@ class DecisionReader:
         else:
             effect = f"If the call is made all the same: {effect}"
             rule = "An objection counts for 120 days. Lenders in default can overrule some."
-        return Decision(title, words.details, call, effect, rule, objects=not agrees)
+        return Decision(title, words.details, call, effect=effect, rule=rule, objects=not agrees)
 
     async def _effect(
         self, call: VehicleCall, kind: CallKind | None, debts: Mapping[Address, int]

@@ -49,21 +49,29 @@ async def send_consent(
 
     platform = run.platform
     vehicle = await vehicle_of(platform, cluster_id)
-    blocks = await loan_blocks(platform, vehicle, call) if agrees else []
-    planner = consents.agree if agrees else consents.object_to
-    sent = await run.send(await planner(platform, run.address, cluster_id, call))
+    if agrees:
+        blocks = await loan_blocks(platform, vehicle, call)
+        plan = await consents.agree(platform, run.address, cluster_id, call)
+    else:
+        blocks = []
+        plan = await consents.object_to(platform, run.address, cluster_id, call)
+    sent = await run.send(plan)
     answered = {event.fields["callId"] for event in sent.events(vehicle, "ConsentChanged")}
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
     now = await platform.now()
     for call_id in (each.id for each in (*blocks, call)):
         # Anybody can execute a call in the block after its last consent.
         known = pending.get(call_id)
-        state = describe_state(known, cluster_id, now) if known else "is no longer pending"
+        state = "is no longer pending"
+        ready_at = None
+        if known:
+            state = describe_state(known, cluster_id, now)
+            ready_at = known.ready_at
         repeated = "" if call_id in answered else "nothing sent, agreed before; "
         run.say(
             f"call {short_id(call_id)}: {repeated}{state}",
             callId=f"0x{call_id.hex()}",
-            readyAt=known and known.ready_at,
+            readyAt=ready_at,
             blockCallIds=[f"0x{block.id.hex()}" for block in blocks],
         )
         if known and Office.HOLDERS in known.waits_for:

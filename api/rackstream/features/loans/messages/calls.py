@@ -212,20 +212,19 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
 def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
     min_holding, max_holding, holders, locked_until, excludes = limits
     days = sorted({day for day in locked_until if day})
+    min_text = f"{shares(min_holding)} shares" if min_holding else "no limit"
+    max_text = f"{shares(max_holding)} shares" if max_holding else "no limit"
+    max_holders = f"{holders:,}" if holders else "no limit"
+    lock_ends = ", ".join(utc(day * SECONDS_A_DAY) for day in days)
+    countries = "some are excluded" if excludes else "all are admitted"
     return DescribedCall(
         "Change who may hold the shares",
         (
-            (
-                "Least an investor holds",
-                f"{shares(min_holding)} shares" if min_holding else "no limit",
-            ),
-            (
-                "Most an investor holds",
-                f"{shares(max_holding)} shares" if max_holding else "no limit",
-            ),
-            ("Most investors", f"{holders:,}" if holders else "no limit"),
-            ("Locked until", ", ".join(utc(day * SECONDS_A_DAY) for day in days) or "not locked"),
-            ("Countries", "some are excluded" if excludes else "all are admitted"),
+            ("Least an investor holds", min_text),
+            ("Most an investor holds", max_text),
+            ("Most investors", max_holders),
+            ("Locked until", lock_ends or "not locked"),
+            ("Countries", countries),
         ),
     )
 

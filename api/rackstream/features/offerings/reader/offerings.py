@@ -99,14 +99,13 @@ class OfferingReader:
     async def offered(self, block: int, closes_after: int = 0) -> list[ClusterId]:
         """List the ids of all clusters that have or had an offering. With `closes_after`, list only
         those whose offering closes after that Unix time."""
-        return (
-            sorted(
-                ClusterId(event.fields["clusterId"])
-                for event in await self._offers.until(block)
-                if event.fields["terms"].closesAt > closes_after
-            )
-            if self._offers
-            else []
+        if not self._offers:
+            return []
+        events = await self._offers.until(block)
+        return sorted(
+            ClusterId(event.fields["clusterId"])
+            for event in events
+            if event.fields["terms"].closesAt > closes_after
         )
 
     async def read(self, cluster_id: ClusterId, block: At) -> OfferingReading | None:
@@ -125,9 +124,17 @@ class OfferingReader:
         hardware, test_ends_with = await asyncio.gather(
             vehicle.hardware(block=block), vehicle.test_ends_with(block=block)
         )
-        rules = await self.rules(vehicle, block, terms.deliver_by)
+        has_vote, promises = await self.rules(vehicle, block, terms.deliver_by)
         return OfferingReading(
-            cluster_id, state, terms, totals, releasable, hardware, test_ends_with, *rules
+            cluster_id=cluster_id,
+            state=state,
+            terms=terms,
+            totals=totals,
+            releasable_usd6=releasable,
+            hardware=hardware,
+            test_ends_with=test_ends_with,
+            has_vote=has_vote,
+            promises=promises,
         )
 
     async def rules(

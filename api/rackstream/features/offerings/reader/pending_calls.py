@@ -118,27 +118,39 @@ class PendingCallReader:
                 open_calls.pop(call_id, None)
                 continue
             open_calls[call_id] = Address(fields["target"]), fields["data"]
-            if (office := fields["office"]) in (Office.TRUSTEE, Office.HOLDERS):
-                (accepted.add if fields["agreed"] else accepted.discard)((call_id, office))
+            office = fields["office"]
+            if office in (Office.TRUSTEE, Office.HOLDERS):
+                if fields["agreed"]:
+                    accepted.add((call_id, office))
+                else:
+                    accepted.discard((call_id, office))
         if not open_calls:
             return []
-        wanted = {*list(open_calls)[-MAX_PROPOSED:], *(call_id for call_id, _ in accepted)}
+        newest = list(open_calls)[-MAX_PROPOSED:]
+        wanted = set(newest) | {call_id for call_id, _ in accepted}
         governance = await governance_of(vehicle, block=block)
         agents = await governance.covenants.lender_agents(block=block) if governance else None
-        has_agent = bool((await vehicle.lead_agent(block=block))[0] if agents is None else agents)
-        found = await map_concurrently(
-            lambda call_id: self._read_call(
+        if agents is None:
+            lead_agent, _ = await vehicle.lead_agent(block=block)
+            has_agent = bool(lead_agent)
+        else:
+            has_agent = bool(agents)
+
+        async def read_call(call_id: bytes) -> PendingCall:
+            target, data = open_calls[call_id]
+            return await self._read_call(
                 vehicle,
                 governance,
                 call_id,
-                *open_calls[call_id],
-                has_agent,
-                agents is not None,
-                block,
-            ),
-            [call_id for call_id in open_calls if call_id in wanted],
-            _PARALLEL_CALLS,
-        )
+                target=target,
+                data=data,
+                has_agent=has_agent,
+                keeps_promises=agents is not None,
+                block=block,
+            )
+
+        call_ids = [call_id for call_id in open_calls if call_id in wanted]
+        found = await map_concurrently(read_call, call_ids, _PARALLEL_CALLS)
         return [call for call in found if call.consents]
 
     async def _read_call(

@@ -231,7 +231,14 @@ async def quote(
     floor = Price(input_, output)
     now = await run.platform.now()
     prices = Quote(
-        ClusterId(cluster_id), name, floor, ceiling, now, until, model_owner, cached_input
+        cluster_id=ClusterId(cluster_id),
+        model=name,
+        floor=floor,
+        ceiling=ceiling,
+        valid_from=now,
+        valid_until=until,
+        model_owner=model_owner,
+        cached_input=cached_input,
     )
     message = await plans.quote_message(run.platform, run.address, prices)
     text = messages.describe_quote(prices)
@@ -241,7 +248,13 @@ async def quote(
     if upstream is not None:
         names = {name: upstream_model or name}
         server = fleet_file.Server(
-            cluster_id, upstream, slots, names, tokenizer, gpus, template_tokens
+            cluster_id=cluster_id,
+            url=upstream,
+            slots=slots,
+            models=names,
+            tokenizer=tokenizer,
+            gpus=gpus,
+            template_tokens=template_tokens,
         )
     fleet_file.put_quote(fleet, signed, server)
     run.show(signed.to_json())

@@ -197,12 +197,24 @@ class ShareLoanReader:
             phase = LoanPhase.RETIRED
         elif not stored.notice_ends_at:
             phase = LoanPhase.RUNNING
+        elif moment.time < stored.notice_ends_at:
+            phase = LoanPhase.CALLED
         else:
-            phase = LoanPhase.CALLED if moment.time < stored.notice_ends_at else LoanPhase.AUCTION
-        frozen = min(account.frozen, account.balance)
-        money = sum(waiting), account.claimed_usd6 + waiting[0]
+            phase = LoanPhase.AUCTION
+        income_usd6, proceeds_usd6, balance_usd6 = waiting
+        price_usd6, shares_for_sale = sale
         return LoanPosition(
-            loan, stored, phase, holder, debt, account.balance, frozen, *money, *sale
+            history=loan,
+            stored=stored,
+            phase=phase,
+            holder=holder,
+            debt_usd6=debt,
+            shares=account.balance,
+            frozen_shares=min(account.frozen, account.balance),
+            uncollected_usd6=income_usd6 + proceeds_usd6 + balance_usd6,
+            earned_usd6=account.claimed_usd6 + income_usd6,
+            price_usd6=price_usd6,
+            shares_for_sale=shares_for_sale,
         )
 
 

@@ -80,20 +80,22 @@ async def apply(run: Run, test_dollars: bool) -> None:
         application = await applying.apply(page, run.signer, "admission")
         state = application.get("state")
         code = application.get("code")
-        check = application.get("checkUrl")
-        step = (
-            f"Have your identity checked at {check}" if check else "Give the KYC provider its code."
-        )
-        text = f"The application {code} is {state}. {step if state == 'pending' else ''}"
-        run.say(
-            f"{run.address} is admitted." if state == "done" else text.strip(),
-            state=state,
-            code=code,
-        )
+        check_url = application.get("checkUrl")
+        text = f"The application {code} is {state}."
+        if state == "done":
+            text = f"{run.address} is admitted."
+        elif state == "pending" and check_url:
+            text += f" Have your identity checked at {check_url}"
+        elif state == "pending":
+            text += " Give the KYC provider its code."
+        run.say(text.strip(), state=state, code=code)
     if test_dollars:
-        is_done = (await applying.apply(page, run.signer, "dollars")).get("state") == "done"
-        run.say("You got test dollars." if is_done else "Your test dollars are on their way.")
-        if is_done and not await run.platform.client.balance_of(run.address):
+        application = await applying.apply(page, run.signer, "dollars")
+        if application.get("state") != "done":
+            run.say("Your test dollars are on their way.")
+            return
+        run.say("You got test dollars.")
+        if not await run.platform.client.balance_of(run.address):
             run.warn(f"You have no coins for gas. {where_to_get_coins(run.platform.chain_id)}")
 
 
