@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from rackstream.dev.scenario.life import ModelDiffers
+from rackstream.dev.scenario.model_check import ModelDiffers
 from rackstream.dev.scenario.offered_cluster import ANYONE, SUPPLIER, OfferedCluster
 from rackstream.dev.scenario.outcome import InvestorResult, LifeOutcome
 from rackstream.dev.scenario.plan import BPS, DAY, LifeEnding

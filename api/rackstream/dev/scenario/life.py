@@ -1,4 +1,4 @@
-"""Runs a scenario month by month on the contracts, and checks them against an exact model.
+"""Runs a scenario on the contracts and an exact model. `model_check` compares them.
 
 1. Install the GPUs, test them for a week, and pay out the loans.
 2. Post each day's hourly reports. On each payday customers pay, the income is distributed, and
@@ -12,7 +12,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -20,6 +20,7 @@ from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.scenario.holder_vote import ACT_DAY, HolderVote, VehicleCall
+from rackstream.dev.scenario.model_check import ModelCheck, ModelDiffers
 from rackstream.dev.scenario.offered_cluster import (
     ANYONE,
     BUYER,
@@ -30,7 +31,6 @@ from rackstream.dev.scenario.offered_cluster import (
     OPERATOR,
     RIVALS,
     SPONSOR,
-    SUPPLIER,
     TRUSTEE,
     OfferedCluster,
     accept_and_lend,
@@ -46,7 +46,6 @@ from rackstream.dev.scenario.outcome import (
     Sale,
     VoteResult,
 )
-from rackstream.dev.scenario.payment_reserve import projected
 from rackstream.dev.scenario.plan import (
     BPS,
     DAY,
@@ -65,8 +64,9 @@ from rackstream.domain.revenue.debt_service import (
 )
 from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import RackstreamError
 from rackstream.features.offerings.contract import Office
+
+__all__ = ["Life", "ModelDiffers", "OnDay"]
 
 OnDay = Callable[[int], None]
 """A callback that runs after each day. It receives the month; month 0 is the acceptance test."""
@@ -76,27 +76,6 @@ _MIN_DEPOSIT_BPS: Final = 1_000
 """The minimum first deposit into a loan, as a fraction of its principal, in basis points."""
 
 _REASON: Final = keccak256(b"coverage below the loan agreement's")
-
-
-class ModelDiffers(RackstreamError):
-    """The contracts and the exact model disagree on a figure, so one of them has a bug."""
-
-    def __init__(self, when: str, figure: str, contracts: int, model: int) -> None:
-        super().__init__(
-            f"{when}: {figure} is {contracts:,} by the contracts, {model:,} by the exact model"
-        )
-
-
-@dataclass(frozen=True)
-class _Totals:
-    """The contracts' running totals after a payday, used to compute the next month's amounts."""
-
-    operator: int
-    assigned: tuple[int, ...]
-    reserve: int
-    holders: int
-    costs: int
-    interest: tuple[int, ...]
 
 
 @dataclass(frozen=True)
@@ -117,7 +96,6 @@ class Life:
         self._platform = offered.platform
         self._cluster = offered.cluster_id
         self._started = time.monotonic()
-        self._compared = 0
         self._months: list[MonthResult] = []
         self._sale: Sale | None = None
         self._auction_month: int | None = None
@@ -139,10 +117,7 @@ class Life:
         self._pass_days(TEST_DAYS, 0)
         self._waiting += accept_and_lend(self._offered)
         self._model.loans = [loan.lent_at(self._now) for loan in plan.facilities]
-        nothing = (0,) * len(plan.facilities)
-        self._before = _Totals(
-            operator=0, assigned=nothing, reserve=0, holders=0, costs=0, interest=nothing
-        )
+        self._check = ModelCheck(self._offered, self._model)
         self._pay(0)
         for month in range(1, plan.months + 1):
             replacement = self._propose_replacement(month)
@@ -154,7 +129,7 @@ class Life:
             if self._sale is not None:
                 break
         if plan.outage is None and plan.refinancing is None:
-            self._compare_outlook()
+            self._check.outlook(self._months)
         return self._settle()
 
     # -------------------------------------------------------------- a month
@@ -200,13 +175,16 @@ class Life:
             )
             model.receive(income)
         streamed = [model.holder_usd6(number) for number in range(len(model.holdings))]
-        before = self._defaults(f"before payday {month}", self._now - DAY) if month else ()
+        before = self._check.defaults(f"before payday {month}", self._now - DAY) if month else ()
         self._distribute()
         if refinancing:
             self._refinance(refinancing)
         self._mine()
-        defaults = self._defaults(f"month {month}", self._now)
-        result = self._compare(month, income, streamed, any((*before, *defaults)))
+        defaults = self._check.defaults(f"month {month}", self._now)
+        is_default = any(before) or any(defaults)
+        result = self._check.payday(
+            month, now=self._now, income=income, streamed=streamed, is_default=is_default
+        )
         self._months.append(result)
         self._decide_sweep(result)
         if self._plan.resale_usd6:
@@ -265,11 +243,14 @@ class Life:
     def _try_refused_sale(self, month: int) -> None:
         """Check that the sale fails without the holders' approval. The check runs in each of the
         four months for which the consent of the sponsor and the trustee is valid."""
-        if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
+        first = self._plan.refused_sale_month
+        if first is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
         missing = refusal.arguments.get("office")
-        self._equal(f"month {month}", {"the holders' veto": (missing == Office.HOLDERS, True)})
+        self._check.equal(
+            f"month {month}", {"the holders' veto": (missing == Office.HOLDERS, True)}
+        )
 
     def _propose_refinancing(self, month: int) -> _Opening | None:
         """Start the vote on the refinancing loan, if it is planned for this month."""
@@ -289,7 +270,8 @@ class Life:
     def _refinance(self, agreed: _Opening) -> None:
         """Refinance the remaining debt, unless that amount is outside the new loan's limits."""
         debt = self._model.loans[0].owed(self._now)
-        if not max(USD, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS) <= debt <= agreed.limit_usd6:
+        min_usd6 = max(USD, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS)
+        if not min_usd6 <= debt <= agreed.limit_usd6:
             return
         lender = LENDERS[1].address
         self._waiting += [
@@ -305,13 +287,11 @@ class Life:
             return
         before = [loan.is_swept for loan in self._model.loans]
         self._model.sweep(result.coverage_bps < self._plan.coverage_bps, self._now)
-        self._waiting += [
-            call(TRUSTEE.address, facility, "sweepCash", loan.is_swept, _REASON)
-            for loan, facility, was in zip(
-                self._model.loans, self._offered.facilities, before, strict=True
-            )
-            if loan.is_swept != was
-        ]
+        loans = zip(self._model.loans, self._offered.facilities, before, strict=True)
+        for loan, facility, was_swept in loans:
+            if loan.is_swept != was_swept:
+                sweep = call(TRUSTEE.address, facility, "sweepCash", loan.is_swept, _REASON)
+                self._waiting.append(sweep)
 
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
         """Auction the GPUs once the most senior unpaid loan is in default.
@@ -331,25 +311,23 @@ class Life:
         book = hardware_value_down(
             plan.price_usd6, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
         )
-        floor = (
-            next_floor_up(self._floors[-1]) if has_ended else first_floor_up(book, plan.price_usd6)
-        )
+        if has_ended:
+            floor = next_floor_up(self._floors[-1])
+        else:
+            floor = first_floor_up(book, plan.price_usd6)
         auction = self._offered.auction
         facility = self._offered.facilities[lead]
         calls = [] if self._auction_month is None else [call(ANYONE.address, auction, "expire")]
         calls.append(call(LENDERS[lead].address, auction, "enforce", facility.address, 0))
-        bids = [*self._rivals, (BUYER, plan.bid_usd6)]
+        rival_bids = zip(RIVALS, plan.rival_bids_usd6, strict=False)
+        bids = [*rival_bids, (BUYER, plan.bid_usd6)]
         calls += [call(bidder.address, auction, "bid", bid) for bidder, bid in bids if bid >= floor]
         self._offered.chain.at(self._now + 1, calls)
         self._model.distribute(self._now + 1)
         self._auction_month = result.number
         self._floors.append(floor)
         [found] = self._offered.chain.read((auction, "floorUsd6", ()))
-        self._equal(f"month {result.number}", {"the floor": (found, floor)})
-
-    @property
-    def _rivals(self) -> list[tuple[Account, int]]:
-        return list(zip(RIVALS, self._plan.rival_bids_usd6, strict=False))
+        self._check.equal(f"month {result.number}", {"the floor": (found, floor)})
 
     def _sell(self, month: int) -> None:
         """Close the auction one second after the payday."""
@@ -371,15 +349,30 @@ class Life:
             self._distribute()
             self._mine()
         self._now += 2 * DAY
+        self._pay_everybody()
+        has_bid = bool(self._floors) and self._plan.bid_usd6 >= self._floors[-1]
+        self._check.final_balances(
+            now=self._now,
+            dismissed_usd6=self._dismissed_usd6,
+            has_bid=has_bid,
+            is_sold=self._sale is not None,
+        )
+        votes = tuple(self._check.votes(vote) for vote in self._votes)
+        return self._outcome(votes)
+
+    def _pay_everybody(self) -> None:
+        """Withdraw the money of the operator, the bidders, the lenders and the holders."""
         offered = self._offered
         model = self._model
         platform = self._platform
         owners = [investor.account.address for investor in offered.investors]
         if model.operator_earned > (self._dismissed_usd6 or 0):
-            is_replaced = self._dismissed_usd6 is not None
-            self._waiting.append(self._withdrawal(NEW_OPERATOR if is_replaced else OPERATOR))
-        for bidder in (*RIVALS, BUYER) if self._floors else ():
-            if offered.chain.read((offered.auction, "refundableUsd6", (bidder.address,)))[0]:
+            operator = OPERATOR if self._dismissed_usd6 is None else NEW_OPERATOR
+            self._waiting.append(self._withdrawal(operator))
+        bidders = (*RIVALS, BUYER) if self._floors else ()
+        for bidder in bidders:
+            [refund] = offered.chain.read((offered.auction, "refundableUsd6", (bidder.address,)))
+            if refund:
                 self._waiting.append(
                     call(ANYONE.address, offered.auction, "withdraw", bidder.address)
                 )
@@ -400,8 +393,10 @@ class Life:
                     )
                 )
         self._mine()
-        self._count_dollars()
-        votes = tuple(map(self._count_votes, self._votes))
+
+    def _outcome(self, votes: tuple[VoteResult, ...]) -> LifeOutcome:
+        offered = self._offered
+        model = self._model
         debts = self._months[-1].debts
         if self._sale is not None:
             debts = tuple(loan.owed(self._now) for loan in model.loans)
@@ -427,195 +422,11 @@ class Life:
             reserve=model.reserve,
             supplier=self._plan.price_usd6,
             sale=self._sale,
-            compared=self._compared,
+            compared=self._check.compared,
             reports=model.hours,
             seconds=time.monotonic() - self._started,
             votes=votes,
             dismissed_operator=self._dismissed_usd6,
             refinanced=self._refinanced_usd6,
             floors=tuple(self._floors),
-        )
-
-    # -------------------------------------------------------------- contracts and model
-
-    def _equal(self, when: str, figures: Mapping[str, tuple[int, int]]) -> None:
-        for name, (contracts, model) in figures.items():
-            if contracts != model:
-                raise ModelDiffers(when, name, contracts, model)
-        self._compared += len(figures)
-
-    def _defaults(self, when: str, now: int) -> list[bool]:
-        """Return whether each loan is in default. `now` is the time of the newest block."""
-        facilities = self._offered.facilities
-        loans = self._model.loans
-        answers = self._offered.chain.read(*((loan, "isInDefault", ()) for loan in facilities))
-        figures = {
-            f"default of loan {number}": (int(answer), int(loan.is_in_default(now)))
-            for number, (answer, loan) in enumerate(zip(answers, loans, strict=True), 1)
-        }
-        self._equal(when, figures)
-        return answers
-
-    def _compare(
-        self, month: int, income: int, streamed: Sequence[int], is_default: bool
-    ) -> MonthResult:
-        """Compare the contracts with the model, and return the month's result. `streamed` is the
-        total that each holder should have earned before this payday."""
-        offered = self._offered
-        model = self._model
-        now = self._now
-        waterfall = self._platform.waterfall
-        plan = self._plan
-        state, (_, assigned, _), *incomes = offered.chain.read(
-            (waterfall, "state", (self._cluster,)),
-            (waterfall, "tranches", (self._cluster,)),
-            *(
-                (offered.share, "earnedUsd6", (holder.account.address,))
-                for holder in offered.investors
-            ),
-        )
-        _, undistributed, operator, _, _, short, _, lenders, _, reserve, _, holders, _ = state
-        figures = {
-            "undistributed income": (undistributed, model.undistributed),
-            "the operator's money": (operator, model.operator),
-            "what the operator lacks": (short, model.short_usd6(now)[0]),
-            "the lenders' money": (lenders, model.lenders),
-            "the reserve": (reserve, model.reserve),
-            "the holders' money": (holders, model.holders),
-        }
-        for number, income_so_far in enumerate(incomes):
-            figures[f"income of {offered.investors[number].account.name}"] = (
-                income_so_far,
-                streamed[number],
-            )
-        interest = []
-        service = 0
-        behind = 0
-        for number, (loan, facility) in enumerate(
-            zip(model.loans, offered.facilities, strict=True)
-        ):
-            state, debt, due, before, after = offered.chain.read(
-                (facility, "loan", ()),
-                (facility, "debtUsd6", ()),
-                (facility, "serviceDueUsd6", (now,)),
-                (facility, "scheduledUsd6", (now - MONTH_SECONDS,)),
-                (facility, "scheduledUsd6", (now,)),
-            )
-            name = f"of loan {number + 1}"
-            figures |= {
-                f"money {name}": (assigned[number], loan.assigned),
-                f"debt {name}": (debt, loan.owed(now)),
-                f"principal {name}": (state[4], loan.principal),
-                f"interest {name}": (state[5], loan.interest_at(now)),
-                f"service due {name}": (due, loan.due(now)),
-            }
-            interest.append(state[5])
-            behind += max(0, debt - after)
-            if debt or loan.assigned > self._before.assigned[number]:
-                service += state[5] - self._before.interest[number] + before - after
-        self._equal(f"month {month}", figures)
-        costs = operator + short
-        after_costs = plan.earned_usd6(month) - (costs - self._before.costs)
-        result = MonthResult(
-            number=month,
-            income=income,
-            operator=operator - self._before.operator,
-            lenders=tuple(
-                after - before
-                for after, before in zip(assigned, self._before.assigned, strict=True)
-            ),
-            reserve=reserve - self._before.reserve,
-            holders=holders - self._before.holders,
-            debts=tuple(loan.owed(now) for loan in model.loans),
-            coverage_bps=after_costs * BPS // service if month and service else None,
-            operator_short=short,
-            lenders_short=behind,
-            is_swept=any(
-                loan.is_swept and loan.assigned > before
-                for loan, before in zip(model.loans, self._before.assigned, strict=True)
-            ),
-            is_default=is_default,
-        )
-        self._before = _Totals(
-            operator=operator,
-            assigned=tuple(assigned),
-            reserve=reserve,
-            holders=holders,
-            costs=costs,
-            interest=tuple(interest),
-        )
-        return result
-
-    def _compare_outlook(self) -> None:
-        """Check that the investors' outlook predicts each month's result. Stop at the first
-        default, because the outlook does not model auctions."""
-        for month, (payday, _) in zip(self._months, projected(self._plan), strict=False):
-            figures = {
-                "the operator's money": (month.operator, payday.operator_usd6),
-                "the lenders' money": (sum(month.lenders), payday.lenders_usd6),
-                "the holders' money": (month.holders, payday.holders_usd6),
-                "the coverage": (month.coverage_bps or 0, payday.coverage_bps or 0),
-                "the default": (month.is_default, payday.is_default),
-            }
-            self._equal(f"the outlook's month {month.number}", figures)
-            if month.is_default:
-                break
-
-    def _count_votes(self, vote: HolderVote) -> VoteResult:
-        in_favour, against = vote.counted()
-        expected = vote.expected
-        figures = {
-            "the vote for": (in_favour, expected.shares_for * USD),
-            "the vote against": (against, expected.shares_against * USD),
-        }
-        self._equal(f"month {expected.month}", figures)
-        return expected
-
-    def _count_dollars(self) -> None:
-        """Check the final balances of wallets and contracts, and the loans' debts, against the
-        model."""
-        offered = self._offered
-        model = self._model
-        platform = self._platform
-        earned = model.operator_earned
-        bid = self._plan.bid_usd6
-        first = earned if self._dismissed_usd6 is None else self._dismissed_usd6
-        kept = model.reserve + model.undistributed + model.operator - earned
-        has_bid = bool(self._floors) and bid >= self._floors[-1]
-        expected = {
-            **{
-                investor.account.name: (
-                    investor.account.address,
-                    model.holder_usd6(number) + model.proceeds_usd6(number),
-                )
-                for number, investor in enumerate(offered.investors)
-            },
-            **{
-                lender.name: (lender.address, loan.lender.of(loan.service.lent_usd6))
-                for lender, loan in zip(LENDERS, model.loans, strict=False)
-            },
-            "the operator": (OPERATOR.address, first),
-            "the new operator": (NEW_OPERATOR.address, earned - first),
-            **{rival.name: (rival.address, refunded) for rival, refunded in self._rivals},
-            "the buyer": (BUYER.address, 0 if has_bid else bid),
-            "the auction": (offered.auction.address, bid if has_bid and not self._sale else 0),
-            "the supplier": (SUPPLIER.address, self._plan.price_usd6),
-            "the waterfall": (platform.waterfall.address, kept),
-            "the offering": (offered.offering.address, 0),
-            "the vehicle": (offered.vehicle.address, 0),
-        }
-        balances = offered.chain.read(
-            *((platform.stablecoin, "balanceOf", (address,)) for address, _ in expected.values())
-        )
-        debts = offered.chain.read(*((loan, "debtUsd6", ()) for loan in offered.facilities))
-        self._equal(
-            "at the end",
-            {
-                f"the balance of {name}": (balance, amount)
-                for (name, (_, amount)), balance in zip(expected.items(), balances, strict=True)
-            }
-            | {
-                f"debt of loan {number}": (debt, loan.owed(self._now))
-                for number, (debt, loan) in enumerate(zip(debts, model.loans, strict=True), 1)
-            },
         )
