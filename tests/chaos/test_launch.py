@@ -257,6 +257,21 @@ class Rehearsal(Launch):
         assert "another party" in said
         self.say("each machine is well, and has a backup")
 
+    def pass_healthy_day(self):
+        """Every hour is measured and reported, and neither a machine nor a holder gets an alarm."""
+        parties = self.founder, self.operator, *self.reporters, self.alice
+        for reporter in self.reporters[1:]:
+            reporter.run("rackstream backup")
+        for party in parties:
+            party.new_problems()
+        for hour in range(1, 25):
+            self.pass_hour()
+            if hour % 8 == 0:
+                self.alice.watch_once()
+        alarms = [problem for party in parties for problem in party.new_problems()]
+        self.false_alarms += alarms
+        self.say(f"a healthy day has passed, with these alarms: {alarms}")
+
     def lose_proxy(self):
         self.reporters[0].caddy.stop()
         assert "does not answer" in self.reporters[0].problems()["public"]
@@ -366,6 +381,7 @@ def test_launch__by_the_guide__brings_the_parties_together(tmp_path, request):
             assert rehearsal.operator.commands == 5
         rehearsal.keep_up()
         if IS_WHOLE:
+            rehearsal.pass_healthy_day()
             rehearsal.break_down()
             rehearsal.dispute()
             rehearsal.print_costs()

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import httpx
 
+from rackstream.hosting.checks import machine
 from tests.support.odd_upstream import OddUpstream
 from tests.support.selling import MODEL, USD, Customer, balance_of, take_all, until
 
@@ -46,6 +48,13 @@ def debt(customer: Customer) -> int:
     return int(customer.channel()["spentUsd6"]) - customer.shop.collected(customer)
 
 
+async def sales_line(url: str) -> str:
+    """The text that `rackstream status` shows for a gateway's sales."""
+    async with httpx.AsyncClient(timeout=30) as http:
+        findings = machine._sales(await machine._metrics(http, url))
+    return next(finding.text for finding in findings if finding.subject == "sales")
+
+
 def test_serve__withdrawal_announced__rejects_requests_and_collects_charges(patient, odd):
     customer = patient.customer(20, USD)
     with being_served(customer, odd):
@@ -78,6 +87,7 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(patient, 
     until(lambda: patient.gateway.figure("uncollected_usd6") >= lost, "a debt told")
     until(lambda: patient.gateway.figure("unpayable_usd6") >= lost, "a debt that cannot be paid")
     assert debt(customer) == lost
+    assert "are owed by keys that cannot pay" in asyncio.run(sales_line(patient.gateway.url))
     until(
         lambda: any(
             '"channel cannot pay"' in line and customer.account.address in line

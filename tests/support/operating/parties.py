@@ -76,12 +76,15 @@ class Party(Machine):
         self.messages_read = 0
         world.callback(self.stop)
 
+    def watch_once(self) -> None:
+        self.run(f"rackstream watch {self.account} --once --notify {self.inbox.url}")
+
     def hears(self, title: str, words: str = "") -> str:
         """Wait five minutes at most for a new message, from `serve` or else from a cron job."""
 
         def find():
             if self.serve is None:
-                self.run(f"rackstream watch {self.account} --once --notify {self.inbox.url}")
+                self.watch_once()
             for message in self.inbox.messages[self.messages_read :]:
                 if message["title"].startswith(title) and words in message["message"]:
                     return message["message"]

@@ -5,6 +5,7 @@ import json
 from dataclasses import replace
 from types import SimpleNamespace
 
+import ape
 import pytest
 
 from rackstream.chain.deployments import Deployment
@@ -105,6 +106,27 @@ def test_uptime__good_dead_and_good_hours__is_good_bad_and_a_remark(
         court.system.oracle.finalize(1, 9, sender=oracle_admin)
         found.append(marks(on_chain(chain.check_chain, file))["uptime"])
     assert found == ["✓", "✗", "–"]
+
+
+def test_report__the_next_one_does_not_come__loses_its_tick(file, court):
+    court.post(Figures(1))
+    assert marks(on_chain(chain.check_chain, file))["report"] == "✓"
+
+    ape.chain.mine(deltatime=2 * 3_600)
+
+    assert marks(on_chain(chain.check_chain, file))["report"] == "✗"
+
+
+def test_income__none_comes_for_weeks__says_that_holders_are_warned(file, court):
+    court.post(Figures(1))
+    (before,) = on_chain(chain.check_income, file)
+
+    ape.chain.mine(deltatime=50 * 86_400)
+
+    (after,) = on_chain(chain.check_income, file)
+    assert "warning" not in before.text
+    assert "Holders see this as a warning" in after.text
+    assert marks([after]) == {"income": "–"}
 
 
 def test_chain__node_is_down__leaves_the_rest_unchecked(file):
