@@ -6,6 +6,7 @@ unknown field is ignored, as in vLLM.
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
 from typing import Annotated, Any, Final, Literal, Self
 
@@ -22,8 +23,21 @@ DEFAULT_DIMENSIONS: Final = 256
 _SEED = Annotated[int, Field(ge=-(2**63), lt=2**63)]
 _STOP = Annotated[str, Field(min_length=1, max_length=256)]
 
-# A gateway asks for a prompt's token count just before it sends the same prompt.
-_count_prompt = lru_cache(maxsize=16)(count_tokens)
+# A line break with no white space beside it is a token of its own.
+_LINE_BREAK: Final = re.compile(r"\n(?<=\S\n)(?=\S)")
+_MAX_CACHED_CHARACTERS: Final = 4_096
+_count_cached = lru_cache(maxsize=2_048)(count_tokens)
+
+
+def _count_prompt(text: str) -> int:
+    """Count tokens line by line, with a cache. Prompts share many lines, and a gateway asks for a
+    prompt's token count just before it sends the same prompt."""
+    lines = _LINE_BREAK.split(text)
+    tokens = len(lines) - 1
+    for line in lines:
+        count = _count_cached if len(line) <= _MAX_CACHED_CHARACTERS else count_tokens
+        tokens += count(line)
+    return tokens
 
 
 class ContextTooLong(InvalidInput):

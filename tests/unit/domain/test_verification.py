@@ -1,6 +1,8 @@
-"""Both ways of verifying a batch give the same result."""
+"""All ways of verifying a batch give the same result."""
 
 from __future__ import annotations
+
+from unittest.mock import patch
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -27,12 +29,14 @@ def body_of(samples, cluster=1, sequence=1, through_ms=0, source=EnergySource.ME
 
 
 def assert_same(body):
-    found = verification._reading(body, DOMAIN)
-    assert found is None or found == verification._verified(body, DOMAIN), body
+    for threshold in (verification.MIN_SAMPLES_FOR_ARRAYS, 1):
+        with patch.object(verification, "MIN_SAMPLES_FOR_ARRAYS", threshold):
+            found = verification._canonical(body, DOMAIN)
+        assert found is None or found == verification._verified(body, DOMAIN), body
 
 
 def test_reading__canonical_text__needs_no_parser():
-    found = verification._reading(body_of(READING), DOMAIN)
+    found = verification._canonical(body_of(READING), DOMAIN)
     assert isinstance(found, PackedBatch)
     assert [found] == verification.verify_batches([b" " + body_of(READING)], DOMAIN)
 
@@ -48,12 +52,15 @@ def test_reading__one_byte_changed_added_or_removed__equals_the_parser():
 def test_verify_batches__backlog_of_many_samples__has_the_agents_root():
     count = verification.MIN_SAMPLES_FOR_ARRAYS + 3
     samples = [
-        READING[0]._replace(gpu=bytes([at // 100]) * 32, at_ms=at, energy_mj=2**64 - 1 >> at % 64)
+        READING[0]._replace(
+            gpu=bytes([at // 100]) * 32, at_ms=at * 57_000, energy_mj=10**15 - 1 >> at % 64
+        )
         for at in range(count)
     ]
     body = body_of(samples)
     good, changed = verification.verify_batches([body, body.replace(b":79}", b":0}", 1)], DOMAIN)
     assert good.samples_root == merkle_root(sample_leaves(samples))
+    assert verification._canonical(body, DOMAIN) == verification._verified(body, DOMAIN)
     assert isinstance(changed, BadSignature)
 
 

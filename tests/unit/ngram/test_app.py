@@ -1,10 +1,14 @@
-"""The pace of a streamed answer, on a clock that only sleeping moves."""
+"""Token counts, and the pace of a streamed answer on a clock that only sleeping moves."""
 
 import asyncio
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from rackstream.domain.payments.tokenizer import tokenize
 from rackstream.ngram.app import EventStream
+from rackstream.ngram.schemas import TokenizeRequest
 
 
 @pytest.mark.parametrize(("leaves_at", "times"), [(9, [0, 0.75, 0.75, 0.75, 1]), (0.5, [0])])
@@ -31,3 +35,8 @@ async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
         await EventStream([b"piece"] * 5, [b"end"], 4)({"type": "http"}, receive, send)
 
     assert sent == times
+
+
+@given(st.text("aé1_. \n\r", min_size=1, max_size=40))
+def test_count__prompt_of_several_lines__equals_the_published_tokenizer(prompt):
+    assert TokenizeRequest(prompt=prompt).count == len(tokenize(prompt))

@@ -53,7 +53,7 @@ _VALUES: Final = {name: kind for name, kind in _SAMPLE.items() if name not in _R
 _MEASURED: Final = ("count", "received_at_ms")
 _SIGNED: Final = ("cluster_id", "agent", "sequence", "through_ms", "energy_source", "signature")
 _PACKED_HEADER: Final = np.dtype(list(_HEADER.items()))
-_PACKED_SAMPLE: Final = np.dtype(list((_SAMPLE | {"gpu": "V32"}).items()))
+PACKED_SAMPLE: Final = np.dtype(list((_SAMPLE | {"gpu": "V32"}).items()))
 
 Columns = dict[str, NDArray[Any]]
 
@@ -102,9 +102,9 @@ class BatchColumns:
         starts = starts[order]
         headers = headers.take(order)
         counts = headers["count"].astype(np.intp)
-        size = _PACKED_SAMPLE.itemsize
+        size = PACKED_SAMPLE.itemsize
         offsets = _ranges(starts + _PACKED_HEADER.itemsize, counts, size)
-        rows = items_at(packed, offsets, _PACKED_SAMPLE)
+        rows = items_at(packed, offsets, PACKED_SAMPLE)
         gpu_ids, gpus = _numbered(np.ascontiguousarray(rows["gpu"]))
         return cls.of(
             {name: headers[name] for name in _HEADER},
@@ -167,7 +167,7 @@ class BatchColumns:
         counts = self.batches["count"]
         mask = np.ones(len(self), bool) if chosen is None else np.fromiter(chosen, bool, len(self))
         headers = np.empty(int(mask.sum()), _PACKED_HEADER)
-        rows = np.empty(int(counts[mask].sum()), _PACKED_SAMPLE)
+        rows = np.empty(int(counts[mask].sum()), PACKED_SAMPLE)
         for name, column in self.batches.items():
             headers[name] = column[mask]
         for name, column in self.samples_of(mask).items():

@@ -39,6 +39,17 @@ class ReceivedBatch(NamedTuple):
     received_at_ms: int
 
 
+class PackedSamples(NamedTuple):
+    """A batch's samples in binary form, their Merkle root, and their GPUs by epoch."""
+
+    sample_count: int
+    first_at_ms: int
+    last_at_ms: int
+    gpus: dict[int, list[GpuId]]
+    root: Digest
+    packed: bytes
+
+
 class PackedBatch(NamedTuple):
     """A sample batch in binary form, with the fields needed to check and store it. It holds no
     object per sample, so it is cheap to pass between processes.

@@ -181,11 +181,11 @@ def _canonical(samples: Columns, ids: NDArray[np.void], origin_ms: int) -> Colum
     return rows_of(samples, order)
 
 
-def samples_root(samples: Sequence[Sample]) -> Digest:
-    """Compute `SampleBatch.samples_root` on arrays, which is quicker for hundreds of samples."""
+def samples_root(samples: NDArray[np.void]) -> Digest:
+    """Compute `SampleBatch.samples_root` from an array of packed samples."""
     encoded = np.zeros(len(samples), _ENCODED_SAMPLE)
-    for name, column in zip(Sample._fields, zip(*samples, strict=True), strict=True):
-        encoded[name] = np.array(column, _ENCODED_SAMPLE[name])
+    for name in Sample._fields:
+        encoded[name] = samples[name]
     return Digest(merkle_roots(np.zeros(len(samples), np.intp), _hashed(encoded)).tobytes())
 
 

@@ -1,7 +1,7 @@
 """Parses batches and verifies their signatures. This is most of a reporter's work on a batch, so
 the functions do no I/O and can run in worker processes.
 
-Agents normally send canonical JSON in which all samples have the same timestamp. A fast path
+Agents normally send canonical JSON: one reading of their GPUs, or a long backlog. A fast path
 converts such text directly to a `PackedBatch`. Every other batch, valid or not, goes through
 `parse_batch`, so errors come only from there.
 """
@@ -18,7 +18,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.epochs import EPOCH_MS
-from rackstream.domain.telemetry.packed_batches import HEADER, SAMPLE, PackedBatch
+from rackstream.domain.telemetry.packed_batches import HEADER, SAMPLE, PackedBatch, PackedSamples
 from rackstream.domain.telemetry.samples import batch_digest, parse_batch, sample_leaves
 from rackstream.errors import BadSignature, OutOfRange, RackstreamError
 from rackstream.types import (
@@ -45,8 +45,6 @@ _SAMPLE: Final = re.compile(
     rb'(\{"gpu":"0x([0-9a-f]{64})","atMs":%b,"busyBps":%b,"billableBps":%b,"energyMj":%b,'
     rb'"xid":(0|[1-9][0-9]{0,3})\})' % (4 * (_NUMBER,))
 )
-_TIME: Final = re.compile(rb'"atMs":([0-9]+),')
-_LONG_BYTES: Final = 8_192
 _SOURCES: Final = {source.label.encode(): source for source in EnergySource}
 
 Verified = PackedBatch | RackstreamError
@@ -54,17 +52,12 @@ Verified = PackedBatch | RackstreamError
 
 
 def verify_batches(bodies: Sequence[bytes], domain: Eip712Domain) -> list[Verified]:
-    return [_reading(body, domain) or _verified(body, domain) for body in bodies]
+    return [_canonical(body, domain) or _verified(body, domain) for body in bodies]
 
 
 def _verified(body: bytes, domain: Eip712Domain) -> Verified:
     try:
         signed = parse_batch(body)
-        if len(signed.batch.samples) >= MIN_SAMPLES_FOR_ARRAYS:
-            from rackstream.domain.telemetry.shard_close import samples_root
-
-            # This fills the cached property.
-            vars(signed.batch)["samples_root"] = samples_root(signed.batch.samples)
         batch_id = signed.verify(domain)
     except RackstreamError as error:
         return error
@@ -73,40 +66,24 @@ def _verified(body: bytes, domain: Eip712Domain) -> Verified:
     return PackedBatch.of(batch_id, signed)
 
 
-def _is_backlog(body: bytes) -> bool:
-    """Whether a long batch begins with samples of different times."""
-    return len(body) > _LONG_BYTES and len(set(_TIME.findall(body, 0, _LONG_BYTES))) > 1
-
-
-def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
-    """Verify and pack a canonical batch whose samples share one time. Return None for any other
-    batch, including an invalid one."""
-    if len(body) > MAX_BATCH_BYTES or _is_backlog(body):
+def _canonical(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
+    """Verify and pack a batch on the fast path. Return None for any other batch, including an
+    invalid one."""
+    if len(body) > MAX_BATCH_BYTES:
         return None
     if (match := _BATCH.fullmatch(body)) is None:
         return None
     cluster, agent, number, through, label, listed, signed = match.groups()
-    found = _SAMPLE.findall(listed)
-    if len(found) > MAX_BATCH_SAMPLES or b",".join([text[0] for text in found]) != listed:
+    samples = _pack_samples(listed)
+    if samples is None:
         return None
-    at_text = found[0][2]
-    previous = b""
-    at_ms = int(at_text)
-    samples: list[Any] = []
-    for _, gpu, at, busy, billable, energy, xid in found:
-        busy = int(busy)
-        billable = int(billable)
-        if at != at_text or gpu <= previous or not billable <= busy <= BPS:
-            return None
-        samples.append((unhexlify(gpu), at_ms, busy, billable, int(energy), int(xid)))
-        previous = gpu
     cluster_id = ClusterId(int(cluster))
     sequence = int(number)
     through_ms = int(through)
     account = unhexlify(agent[2:])
     signature = unhexlify(signed)
     source = _SOURCES[label]
-    root = merkle_root(sample_leaves(samples))
+    count, first_at_ms, last_at_ms, gpus, root, packed = samples
     batch_id = batch_digest(domain, cluster_id, account, sequence, through_ms, source, root)
     try:
         signer = recover(batch_id, signature)
@@ -114,7 +91,7 @@ def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
         return None
     if signer != agent.decode():
         return None
-    header = len(samples), cluster_id, account, sequence, through_ms, 0, source, root, signature
+    header = count, cluster_id, account, sequence, through_ms, 0, source, root, signature
     return PackedBatch(
         id=batch_id,
         cluster_id=cluster_id,
@@ -122,9 +99,46 @@ def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
         account=account,
         sequence=sequence,
         through_ms=through_ms,
+        first_at_ms=first_at_ms,
+        last_at_ms=last_at_ms,
+        sample_count=count,
+        gpus=gpus,
+        packed=HEADER.pack(*header) + packed,
+    )
+
+
+def _pack_samples(listed: bytes) -> PackedSamples | None:
+    # Each match has the sample's whole text, and then its six fields.
+    matches = _SAMPLE.findall(listed)
+    if len(matches) > MAX_BATCH_SAMPLES or b",".join([match[0] for match in matches]) != listed:
+        return None
+    if len(matches) < MIN_SAMPLES_FOR_ARRAYS:
+        return _pack_reading(matches)
+
+    from rackstream.domain.telemetry.backlogs import pack_backlog
+
+    _, *columns = zip(*matches, strict=True)
+    return pack_backlog(columns)
+
+
+def _pack_reading(matches: Sequence[tuple[bytes, ...]]) -> PackedSamples | None:
+    """Pack samples, if they are valid, in order, and share one time."""
+    at_text = matches[0][2]
+    at_ms = int(at_text)
+    previous_gpu = b""
+    samples: list[Any] = []
+    for _, gpu, at, busy, billable, energy, xid in matches:
+        busy_bps = int(busy)
+        billable_bps = int(billable)
+        if at != at_text or gpu <= previous_gpu or not billable_bps <= busy_bps <= BPS:
+            return None
+        samples.append((unhexlify(gpu), at_ms, busy_bps, billable_bps, int(energy), int(xid)))
+        previous_gpu = gpu
+    return PackedSamples(
+        sample_count=len(samples),
         first_at_ms=at_ms,
         last_at_ms=at_ms,
-        sample_count=len(samples),
         gpus={at_ms // EPOCH_MS: [sample[0] for sample in samples]},
-        packed=HEADER.pack(*header) + b"".join(starmap(SAMPLE.pack, samples)),
+        root=merkle_root(sample_leaves(samples)),
+        packed=b"".join(starmap(SAMPLE.pack, samples)),
     )
