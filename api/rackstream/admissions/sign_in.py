@@ -42,7 +42,7 @@ _STATEMENTS: Final[dict[Kind, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What an applicant asks for. Only a loan wallet needs `cluster_id`."""
+    """An applicant's request. Only a loan wallet needs `cluster_id`."""
 
     kind: Kind
     wallet: Address

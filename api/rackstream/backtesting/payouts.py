@@ -44,11 +44,11 @@ class Payouts:
         )
 
     def unpaid_usd6(self) -> tuple[int, int]:
-        """What the income did not cover: the operator's costs, and the lenders' payments."""
+        """The operator's costs and the lenders' payments that the income did not cover."""
         return self._model.short_usd6(self._now)
 
     def income_of(self, units: int) -> int:
-        """What a holder of this many 10⁻⁶ shares gets, once the streams have ended."""
+        """The income of this many 10⁻⁶ shares, once the streams have ended."""
         return self._model.stream.of(units)
 
     @property

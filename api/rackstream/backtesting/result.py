@@ -38,7 +38,7 @@ class Gap(Model):
 
 
 class Backtest(Day):
-    """What a cluster would have paid: the sums of its `days`. It prints as a table.
+    """A cluster's hypothetical payouts: the sums of its `days`. It prints as a table.
 
     `per_thousand_usd6` is the income of shares that cost $1,000. It includes the return of capital.
     """

@@ -1,4 +1,4 @@
-"""What a deploy script for ape needs. Copies of `scripts/deploy.py` may rely on it."""
+"""The imports of a deploy script for ape. Copies of `scripts/deploy.py` may rely on them."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class TaskContext:
-    """What all of the keeper's task finders share. `account` pays for gas. Amounts below `min_usd6`
+    """The context of the keeper's task finders. `account` pays for gas. Amounts below `min_usd6`
     are not worth a transaction."""
 
     platform: Platform

@@ -111,7 +111,7 @@ class GatewaySettings(BookkeepingSettings):
     """Timeout between two parts of a model server's answer, in seconds."""
 
     when_full: Literal["queue", "reject"] = "queue"
-    """What happens to a paid request while all its servers are full. `queue`: it waits. `reject`:
+    """The fate of a paid request while all its servers are full. `queue`: it waits. `reject`:
     it gets status 429 at once, so that a router such as OpenRouter can try another provider."""
 
     queue_length: int = Field(256, ge=0, le=10_000)

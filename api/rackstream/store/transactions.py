@@ -31,7 +31,7 @@ class TransactionState(StrEnum):
 
 
 class Outcome(StrEnum):
-    """What happened to a report that the reporters agreed on: it was posted, or was superseded."""
+    """The outcome of a report that the reporters agreed on: it was posted, or was superseded."""
 
     ON_CHAIN = "on_chain"
     SUPERSEDED = "superseded"

@@ -25,7 +25,7 @@ from rackstream.types import LOCAL_CHAIN_ID, Epoch
 
 @dataclass(frozen=True)
 class Gateway:
-    """What an OpenAI client needs. The key belongs to a test customer with a balance."""
+    """Settings for an OpenAI client. The key belongs to a test customer with a balance."""
 
     base_url: str
     api_key: str

@@ -41,7 +41,7 @@ class MonthResult:
 
 @dataclass(frozen=True)
 class InvestorResult:
-    """What an investor paid, and what it received as income, sale proceeds and refunds."""
+    """An investor's payments, and its income, sale proceeds and refunds."""
 
     name: str
     shares: int

@@ -283,7 +283,7 @@ class Split:
 
 
 Allocation = int | Split
-"""Who gets a voucher's money: a `Split`, or the index of the one work that gets all of it."""
+"""A voucher's recipients: a `Split`, or the index of the one work that gets all of it."""
 
 
 def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:

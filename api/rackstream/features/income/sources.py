@@ -137,7 +137,7 @@ class PayerReader:
 
 @dataclass(frozen=True)
 class _Progress:
-    """What was read up to a block. The last events link it to the contracts' totals."""
+    """The income read up to a block. The last events link it to the contracts' totals."""
 
     measured: dict[Epoch, ClusterFigures] = field(default_factory=dict)
     payments: list[Payment] = field(default_factory=list)

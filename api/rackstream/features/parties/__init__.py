@@ -1,1 +1,1 @@
-"""Who is behind a cluster: what its officers say of themselves, and its operator's record."""
+"""The parties behind a cluster: its officers' self-descriptions, and its operator's record."""

@@ -8,7 +8,7 @@ from rackstream.schemas import Account, AnswerBlock, BigInteger, Model
 
 
 class OperatorRecord(Model):
-    """What an operator's clusters did while it was in office. It can be ten minutes old."""
+    """The record of an operator's clusters during its time in office. It can be ten minutes old."""
 
     clusters: int
     hours: int = Field(description="Measured hours, added up over the clusters.")

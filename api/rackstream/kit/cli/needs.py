@@ -12,7 +12,7 @@ Check = Literal["code", "sources", "presence", "none"]
 
 @dataclass(frozen=True)
 class Needs:
-    """What a command needs besides its options. `signer` describes who may sign; it is None for a
+    """A command's needs besides its options. `signer` describes who may sign; it is None for a
     command that only reads."""
 
     signer: str | None = None

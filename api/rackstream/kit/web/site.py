@@ -47,7 +47,7 @@ class Notices(Protocol):
 
 
 class Site:
-    """What all routes share: the platform, clock, templates, and readers looked up by class.
+    """The context of all routes: the platform, clock, templates, and readers looked up by class.
     Template names must be unique across features."""
 
     def __init__(
