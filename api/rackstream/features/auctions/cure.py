@@ -28,13 +28,12 @@ async def cure(
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     sale = await AuctionReader(platform).sale(cluster_id, block)
-    defaulted = {
-        number: loan
-        for number, loan in enumerate(reading.loans if reading else (), start=1)
-        if loan.is_in_default
-    }
+    loans = reading.loans if reading else ()
+    defaulted = {number: loan for number, loan in enumerate(loans, start=1) if loan.is_in_default}
     if rank not in defaulted:
-        step = ending(sale, block.time) if sale and sale.stage(block.time) is Stage.CURED else None
+        step = None
+        if sale and sale.stage(block.time) is Stage.CURED:
+            step = ending(sale, block.time)
         return Plan.of(step, note=f"Loan {rank} is not in default.")
     usd6 = cure_usd6(defaulted[rank], block.time)
     ends_auction = bool(sale and sale.lot and sale.lot.facility) and len(defaulted) == 1
@@ -42,7 +41,8 @@ async def cure(
         f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
         " default again after a day."
     )
-    facts = [("It ends", "the default and the auction" if ends_auction else "this default")]
+    ended = "the default and the auction" if ends_auction else "this default"
+    facts = [("It ends", ended)]
     plan = await repay(platform, payer, cluster_id, rank, usd6)
     if sale and ends_auction:
         expiry = sale.auction.step("expire", text="End the auction.")

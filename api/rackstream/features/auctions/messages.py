@@ -16,7 +16,9 @@ def describe_stage(sale: Sale, now: int) -> str:
     if stage is Stage.SOLD:
         return f"The cluster was sold to {sale.bids[0].bidder}."
     if lot is None:
-        return "No auction is running." + (" The last one sold nothing." if sale.number else "")
+        if sale.number:
+            return "No auction is running. The last one sold nothing."
+        return "No auction is running."
     if stage is Stage.FAILED:
         return "No bid reached the floor. Anybody can end the auction. The next floor is lower."
     if stage is Stage.OVERDUE:

@@ -54,16 +54,15 @@ async def enforce(
         fields = {"caller": lender, "facility": defaulted[0].address}
         raise ContractReverted("Auction_CannotEnforce", fields)
     text = f"Open the auction of cluster {cluster_id}, with a first bid of {price(bid_usd6)}."
+    if bid_usd6 < sale.floor_usd6:
+        outcome = f"Nothing is sold unless a bid reaches the floor, {at_least(sale.floor_usd6)}."
+    else:
+        outcome = "Without a higher bid, you buy the cluster."
     return Plan.of(
         await _approval(platform, sale, lender, bid_usd6),
         auction.step("enforce", facility.address, bid_usd6, text=text),
         terms=[
-            "Others can bid for 30 days. "
-            + (
-                f"Nothing is sold unless a bid reaches the floor, {at_least(sale.floor_usd6)}."
-                if bid_usd6 < sale.floor_usd6
-                else "Without a higher bid, you buy the cluster."
-            ),
+            f"Others can bid for 30 days. {outcome}",
             *await _terms(platform, sale, bid_usd6, await sale.vehicle.read("prospectus")),
             "The cluster is then retired, and debt that the price does not cover stays unpaid.",
             _ENFORCED,
@@ -85,14 +84,19 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
     if bid_usd6 < sale.min_bid_usd6:
         fields = {"bidUsd6": bid_usd6, "minimumUsd6": sale.min_bid_usd6}
         raise ContractReverted("Auction_BidTooLow", fields)
+    paid_usd6 = lot.bid_usd6 if leads else 0
+    approval = await _approval(platform, sale, bidder, bid_usd6 - paid_usd6)
+    step = sale.auction.step(
+        "bid", bid_usd6, text=f"Bid {price(bid_usd6)} for cluster {cluster_id}."
+    )
+    terms = [f"{describe_stage(sale, now)} A late bid leaves a day for a higher one."]
+    terms += await _terms(platform, sale, bid_usd6, lot.document)
+    if lot.facility:
+        terms.append(_ENFORCED)
     return Plan.of(
-        await _approval(platform, sale, bidder, bid_usd6 - (lot.bid_usd6 if leads else 0)),
-        sale.auction.step("bid", bid_usd6, text=f"Bid {price(bid_usd6)} for cluster {cluster_id}."),
-        terms=[
-            f"{describe_stage(sale, now)} A late bid leaves a day for a higher one.",
-            *await _terms(platform, sale, bid_usd6, lot.document),
-            *([_ENFORCED] if lot.facility else []),
-        ],
+        approval,
+        step,
+        terms=terms,
         done_before=leads,
         invests_in=[cluster_id],
     )

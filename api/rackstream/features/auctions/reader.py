@@ -178,6 +178,9 @@ class AuctionReader:
             division = PriceDivision(paid["lendersUsd6"], paid["operatorUsd6"], paid["holdersUsd6"])
         is_at_stake = not is_sold and (lot or defaulted)
         loans = await self._loans.read(cluster_id, block) if is_at_stake else None
+        appraisal = None
+        if loans:
+            appraisal = Appraisal.of(loans, block.time, await auction.floor_usd6(block=at))
         return Sale(
             cluster_id=cluster_id,
             vehicle=vehicle,
@@ -192,9 +195,7 @@ class AuctionReader:
             refundable_usd6={
                 bidder: usd6 for bidder, usd6 in zip(bidders, amounts, strict=True) if usd6
             },
-            appraisal=Appraisal.of(loans, block.time, await auction.floor_usd6(block=at))
-            if loans
-            else None,
+            appraisal=appraisal,
         )
 
     async def openings(self, auction: Auction, block: Block) -> list[DecodedEvent]:

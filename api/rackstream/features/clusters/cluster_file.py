@@ -189,9 +189,12 @@ def read_document(
         if key in FIELD_OF_KEY:
             for other in [name for name in spec if FIELD_OF_KEY.get(name) == FIELD_OF_KEY[key]]:
                 del spec[other]
-        (spec if key in FIELD_OF_KEY else document)[key] = value
+            spec[key] = value
+        else:
+            document[key] = value
     problems = Problems()
-    cluster = parse(document, path.parent if path else Path.cwd(), problems, needs_gpus=needs_gpus)
+    folder = path.parent if path else Path.cwd()
+    cluster = parse(document, folder, problems, needs_gpus=needs_gpus)
     problems.raise_any(str(path or "the cluster"))
     assert cluster is not None
     return cluster

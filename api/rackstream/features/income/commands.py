@@ -29,6 +29,8 @@ from rackstream.tables.options import layout_option
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from rich.console import RenderableType
+
     from rackstream.chain.plan import Plan
     from rackstream.features.income.statements.comparison import Comparison
     from rackstream.features.income.statements.lines import Summary
@@ -334,12 +336,13 @@ async def uptime(run: Run, cluster_id: int, hours: int) -> None:
     age = await oracle.age_seconds(cluster_id, block=NEXT_BLOCK)
     answer = cluster_answer(at.block, page.reading)
     listed = [{"epoch": epoch, **plain(figures)} for epoch, figures in final.items()]
-    run.show(
-        {"block": answer.block, "meters": answer.meters, "hours": listed},
-        tables.uptime_table(page, age, await oracle.is_stale(cluster_id, block=NEXT_BLOCK)),
-        *([tables.hours_table(final, page.is_billing_known)] if final else ()),
-        *([tables.explain_no_hours(page)] if hours and not final else ()),
-    )
+    is_stale = await oracle.is_stale(cluster_id, block=NEXT_BLOCK)
+    parts: list[RenderableType] = [tables.uptime_table(page, age, is_stale)]
+    if final:
+        parts.append(tables.hours_table(final, page.is_billing_known))
+    elif hours:
+        parts.append(tables.explain_no_hours(page))
+    run.show({"block": answer.block, "meters": answer.meters, "hours": listed}, *parts)
 
 
 @cluster.sends("draw-reserve", signer="the cluster's trustee")

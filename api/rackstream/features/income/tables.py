@@ -36,18 +36,21 @@ def clusters_table(
         share = page.reading.share
         spec = cluster.spec
         meters = cluster.reports.meters
+        name = "–"
+        supply = 0
+        if share:
+            name = f"{_text(share.name)}\n[dim]{_text(share.symbol)}[/dim]"
+            supply = share.supply
+        status = cluster.registered.status.name.capitalize()
+        for mark in marks:
+            status += f"\n[red]{mark}[/red]"
         table.add_row(
             str(cluster.id),
-            f"{_text(share.name)}\n[dim]{_text(share.symbol)}[/dim]" if share else "–",
+            name,
             f"{spec.gpu_count:,} × {_text(spec.gpu_model)}\n[dim]{_text(spec.region)}"
             f"\n{cluster.assurance.label}[/dim]",
-            "\n".join(
-                [
-                    cluster.registered.status.name.capitalize(),
-                    *(f"[red]{mark}[/red]" for mark in marks),
-                ]
-            ),
-            shares(share.supply if share else 0),
+            status,
+            shares(supply),
             dollars(_a_day(page, now)),
             percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds),
             *prices,
@@ -128,16 +131,18 @@ def uptime_table(page: ClusterPage, age_seconds: int, is_stale: bool) -> Table:
     meters = page.reading.reports.meters
     contracted = meters.contracted_gpu_seconds
     billable = percent(meters.billable_gpu_seconds, contracted)
+    paid_time = billable if page.is_billing_known else "not reported"
+    last_hour = _hour(meters.epoch) if meters.epoch else "none"
+    age = _age(age_seconds)
+    if is_stale:
+        age += " [red]stale[/red]"
     table = table_of(f"Uptime of cluster {page.reading.id}", "figure")
     numbers(table, "value")
-    for row in (
-        ("availability", percent(meters.available_gpu_seconds, contracted)),
-        ("paid time", billable if page.is_billing_known else "not reported"),
-        ("energy, before PUE", _kwh(meters.energy_wh)),
-        ("last final hour", _hour(meters.epoch) if meters.epoch else "none"),
-        ("age of the reading", _age(age_seconds) + (" [red]stale[/red]" if is_stale else "")),
-    ):
-        table.add_row(*row)
+    table.add_row("availability", percent(meters.available_gpu_seconds, contracted))
+    table.add_row("paid time", paid_time)
+    table.add_row("energy, before PUE", _kwh(meters.energy_wh))
+    table.add_row("last final hour", last_hour)
+    table.add_row("age of the reading", age)
     return table
 
 
@@ -146,13 +151,18 @@ def hours_table(hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Tab
     numbers(table, "availability", "busy", "billable", "busy, not billed", "energy")
     for epoch, hour in hours.items():
         contracted = hour.contracted_gpu_seconds
+        billable = "–"
+        unbilled = "–"
+        if has_billing:
+            billable = percent(hour.billable_gpu_seconds, contracted)
+            unbilled = gpu_hours(hour.busy_gpu_seconds - hour.billable_gpu_seconds)
         table.add_row(
             _hour(epoch),
             str(epoch),
             percent(hour.available_gpu_seconds, contracted),
             percent(hour.busy_gpu_seconds, contracted),
-            percent(hour.billable_gpu_seconds, contracted) if has_billing else "–",
-            gpu_hours(hour.busy_gpu_seconds - hour.billable_gpu_seconds) if has_billing else "–",
+            billable,
+            unbilled,
             _kwh(hour.energy_wh),
         )
     if not has_billing:

@@ -72,11 +72,10 @@ def assess_rights(offering: OfferingReading | None, party: Party) -> Protection:
     if any(term.name.startswith(("Lacks promise", "Unknown rules")) for term in promises):
         text = "This cluster’s contracts do not keep all of today’s promises."
         return Protection("rights", Standing.WARNING, f"{who} lack some rights", text)
-    text = (
-        "Costs are capped. A sale needs their vote, or a default."
-        if party == "holders"
-        else "The largest lender can force a sale after a default."
-    )
+    if party == "holders":
+        text = "Costs are capped. A sale needs their vote, or a default."
+    else:
+        text = "The largest lender can force a sale after a default."
     return Protection("rights", Standing.PROTECTED, f"{who} have rights", text)
 
 

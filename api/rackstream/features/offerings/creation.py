@@ -190,7 +190,8 @@ async def finalize(
     facilities = []
     for rank, loan in enumerate(wanted.loans, start=1):
         name = f"Loan {rank} of cluster {cluster_id}"
-        symbol = f"{SPARE_SYMBOL if loan.is_spare else 'LOAN'}{cluster_id}"
+        prefix = SPARE_SYMBOL if loan.is_spare else "LOAN"
+        symbol = f"{prefix}{cluster_id}"
         creation = _facility_creation(
             platform, release, vehicle.address, cluster_id, loan, name, symbol
         )

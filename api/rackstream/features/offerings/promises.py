@@ -212,19 +212,22 @@ class Figures:
     def of(self, number: int) -> str:
         """Return a sentence with this cluster's figures for promise `number`, or an empty
         string."""
-        high, low = (first_floor_up(book, self.hardware_usd6) for book in (self.hardware_usd6, 0))
+        high = first_floor_up(self.hardware_usd6, self.hardware_usd6)
+        low = first_floor_up(0, self.hardware_usd6)
         caps = (
             f"The caps are {price(self.max_tariff)} a kWh and {price(self.max_contracted_rate)} a"
             " GPU-hour."
         )
         payments = sum(loan.max_payment_usd6 for loan in self.loans if not loan.is_spare)
+        if self.loans:
+            borrowing = f"Here all loans together need at most {dollars(payments)} in 30 days."
+        else:
+            borrowing = "This cluster cannot borrow."
         return {
             2: f"Here the first floor is {dollars(high)} with all GPUs accepted and new, and falls"
             f" to {dollars(low)} as they age.",
             3: caps,
-            4: f"Here all loans together need at most {dollars(payments)} in 30 days."
-            if self.loans
-            else "This cluster cannot borrow.",
+            4: borrowing,
             6: caps,
             9: f"The deadline is {utc(self.deliver_by)}.",
         }.get(number, "")

@@ -88,28 +88,29 @@ class TermSheet:
         return f"As {describe_class(attestation)}, {lock}."
 
     def terms(self) -> list[Term]:
-        return [
+        lock_ups = " ".join(self._lock_ups()) or "None."
+        terms = [
             *self._sale(),
             self.outlook_term,
             Term("GPUs", str(self.assurance)),
-            Term("Lock-up", f"{' '.join(self._lock_ups()) or 'None.'} {_NO_EXTENSION}"),
+            Term("Lock-up", f"{lock_ups} {_NO_EXTENSION}"),
             Term("Holding limits", " ".join(self._holding_limits())),
             Term("Loans", " ".join(self._loans()) or "None, and none can be added."),
             *self._costs(),
-            *([Term("Votes", _VOTES)] if self.has_vote else []),
+        ]
+        if self.has_vote:
+            terms.append(Term("Votes", _VOTES))
+        terms += [
             Term(
                 "Legal orders",
                 "The transfer agent can freeze shares for a limited time. Together with the"
                 " trustee, it can keep them frozen or move them.",
             ),
             Term("Prospectus", f"SHA-256 {self.sale.prospectus.hex()}"),
-            *(
-                [Term("Forecast", f"SHA-256 {sha256(self.forecast.document).hexdigest()}")]
-                if self.forecast
-                else []
-            ),
-            *self.promises,
         ]
+        if self.forecast:
+            terms.append(Term("Forecast", f"SHA-256 {sha256(self.forecast.document).hexdigest()}"))
+        return [*terms, *self.promises]
 
     def _sale(self) -> Iterator[Term]:
         sale = self.sale
@@ -125,23 +126,26 @@ class TermSheet:
             " everybody gets their money back. You can withdraw until"
             f" {utc(sale.closes_at - WITHDRAWAL_NOTICE_SECONDS)}.",
         )
-        on_order = (
-            f"{percent(sale.on_order_bps, BPS)} of your money leaves the escrow when the shares are"
-            " sold, before any GPU runs. It can be lost if the supplier fails. The rest is paid"
-            if sale.on_order_bps
-            else "Nothing leaves the escrow on order. The supplier is paid"
-        )
+        if sale.on_order_bps:
+            on_order = (
+                f"{percent(sale.on_order_bps, BPS)} of your money leaves the escrow when the shares"
+                " are sold, before any GPU runs. It can be lost if the supplier fails. The rest is"
+                " paid"
+            )
+        else:
+            on_order = "Nothing leaves the escrow on order. The supplier is paid"
         yield Term(
             "Escrow",
             f"{on_order} as GPUs pass a test of {counted(self.charter.testEpochs, 'hour')}. The"
             f" supplier’s address is {sale.payee}.",
         )
-        yield Term(
-            "Delivery",
+        delivery = (
             f"If the cluster is not live by {utc(sale.deliver_by)}, the offering fails. Money that"
             " is still in escrow then is refunded."
-            + (" Going live moves that date by 14 days, for disputes." if self.has_vote else ""),
         )
+        if self.has_vote:
+            delivery += " Going live moves that date by 14 days, for disputes."
+        yield Term("Delivery", delivery)
 
     def _lock_days(self) -> list[tuple[int, int]]:
         return list(

@@ -177,6 +177,7 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
     first = cluster.registered.first_epoch
     supply = cluster.share.supply if cluster.share and first else 0
     deal = outlooks.new_deal(cluster.spec, supply or cluster.registered.authorised_shares)
+    age_hours = max(epoch_at(now) - first, 0) if first else 0
     step = max(cluster.spec.price_paid_usd6 // BPS, 1)
 
     def rounded_up(usd6: int) -> int:
@@ -187,7 +188,7 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
         deal,
         now=epoch_start(epoch_at(now)),
         debts=tuple(debt._replace(owed_usd6=rounded_up(debt.owed_usd6)) for debt in debts),
-        hours=deal.hours - (max(epoch_at(now) - first, 0) if first else 0),
+        hours=deal.hours - age_hours,
         reserve_usd6=income.reserve_assigned - income.reserve_drawn,
         shortfall_usd6=rounded_up(max(income.operator_shortfall - income.undistributed, 0)),
     )

@@ -153,14 +153,17 @@ def describe_royalty(model: RegisteredModel) -> str:
 
 
 def describe_quote(quote: Quote) -> str:
-    return (
+    text = (
         f"cluster {quote.cluster_id}, {quote.model}, for a million tokens:"
         f" input {price(quote.floor.input)}, output {price(quote.floor.output)};"
         f" at full load input {price(quote.ceiling.input)},"
         f" output {price(quote.ceiling.output)}; valid until {utc(quote.valid_until)}"
-        + ("" if quote.cached_input is None else f"; cached input {price(quote.cached_input)}")
-        + ("" if quote.model_owner is None else f"; royalty to {quote.model_owner}")
     )
+    if quote.cached_input is not None:
+        text += f"; cached input {price(quote.cached_input)}"
+    if quote.model_owner is not None:
+        text += f"; royalty to {quote.model_owner}"
+    return text
 
 
 def describe_stuck(stuck: Sweep) -> str:

@@ -195,13 +195,16 @@ def _for_voter(
 
 
 def _warn_offer(owner: Address, offer: _Offer) -> Notice:
-    what, noun, page = (
-        ("buy", "trade", "market")
-        if isinstance(offer, PostedShareOffer)
-        else ("lend against", "share-loan", "share-loans")
-    )
+    if isinstance(offer, PostedShareOffer):
+        verb = "buy"
+        noun = "trade"
+        page = "market"
+    else:
+        verb = "lend against"
+        noun = "share-loan"
+        page = "share-loans"
     text = (
-        f"Your offer to {what} this cluster’s shares can be taken until"
+        f"Your offer to {verb} this cluster’s shares can be taken until"
         f" {utc(offer.terms.expires_at)}, although they may be worth much less now."
     )
     key = short_offer_id(offer.id)
@@ -210,14 +213,15 @@ def _warn_offer(owner: Address, offer: _Offer) -> Notice:
 
 
 def _warn_order(order: Order) -> Notice:
-    kind, what = (
-        (Kind.RECOVERY, "everything from this wallet, as a lost one,")
-        if order.kind is OrderKind.RECOVERY
-        else (Kind.FORCED_TRANSFER, f"{share_count(order.amount)} of this wallet")
-    )
+    if order.kind is OrderKind.RECOVERY:
+        kind = Kind.RECOVERY
+        assets = "everything from this wallet, as a lost one,"
+    else:
+        kind = Kind.FORCED_TRANSFER
+        assets = f"{share_count(order.amount)} of this wallet"
     unless = "" if order.status is OrderStatus.CONFIRMED else " if the trustee confirms it"
     text = (
-        f"Legal order {order.order_id} can move {what} to {order.to} from"
+        f"Legal order {order.order_id} can move {assets} to {order.to} from"
         f" {utc(order.executable_at)} on{unless}; trustee or transfer agent can still cancel it."
     )
     if order.kind is OrderKind.RECOVERY:
@@ -250,9 +254,13 @@ def _warn_leases(account: AccountReading, orders: Sequence[Order]) -> Iterator[N
 
 
 def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:
-    if attestation and abs((ends := attestation.expires_at) - now) <= ADMISSION_SECONDS:
+    if not attestation:
+        return
+    ends = attestation.expires_at
+    if abs(ends - now) <= ADMISSION_SECONDS:
+        verb = "ends" if now < ends else "ended"
         text = (
-            f"Your admission as an investor {'ends' if now < ends else 'ended'} on {utc(ends)}:"
+            f"Your admission as an investor {verb} on {utc(ends)}:"
             " without it you keep your shares and income, but cannot buy, lend or borrow."
         )
         action = Action("Renew it", "/ready", "rackstream profile view")
@@ -266,18 +274,22 @@ def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
             cluster_id, borrower = loan.history.id
             ends = loan.stored.notice_ends_at
-            is_called = loan.phase is LoanPhase.CALLED
+            if loan.phase is LoanPhase.CALLED:
+                auctioned = "are auctioned from"
+                deadline = ends
+                since = ends - loan.stored.notice_days * SECONDS_A_DAY
+            else:
+                auctioned = "are being auctioned since"
+                deadline = None
+                since = ends
             text = (
                 f"The lender demands repayment, and your {share_count(loan.shares)} in the loan"
-                f" wallet {'are auctioned from' if is_called else 'are being auctioned since'}"
-                f" {utc(ends)}; only repaying everything keeps them."
+                f" wallet {auctioned} {utc(ends)}; only repaying everything keeps them."
             )
             command = f"rackstream share-loan repay {cluster_id} --borrower {borrower}"
             action = Action(
                 "Repay the loan", f"/cluster/{cluster_id}/share-loans/{borrower}", command
             )
-            called_at = ends - loan.stored.notice_days * SECONDS_A_DAY
-            deadline, since = (ends, called_at) if is_called else (None, ends)
             key = f"{borrower}-{ends}"
             yield Notice(
                 Kind.CALLED_LOAN,

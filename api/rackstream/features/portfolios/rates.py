@@ -69,8 +69,11 @@ class DailyRates:
         """Format an amount for display. The ECB's currencies are rounded down to two decimals."""
         if amount is None:
             return MISSING
-        shown = amount - amount % Decimal("0.01") if self.is_ecb else amount
-        return f"{shown:,.{2 if self.is_ecb else DECIMALS}f} {self.currency}"
+        decimals = DECIMALS
+        if self.is_ecb:
+            decimals = 2
+            amount -= amount % Decimal("0.01")
+        return f"{amount:,.{decimals}f} {self.currency}"
 
 
 def is_ecb_closed(day: date) -> bool:

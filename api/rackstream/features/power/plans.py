@@ -107,12 +107,13 @@ async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailm
             stopped = min(left, lease.gpus) if lease.covers(Epoch(epoch)) else 0
             refunds += stopped * lease.price_usd6_per_gpu_hour
             left -= stopped
+    saving = f"At full load, this saves {kilowatt_hours(kwh)} kWh."
+    if not refunds:
+        return [saving, "No GPU is leased in these hours."]
     return [
-        f"At full load, this saves {kilowatt_hours(kwh)} kWh.",
+        saving,
         f"Lessees get back up to {price(refunds)}, which a grid price of"
-        f" {price(ceil(refunds / kwh))} a kWh covers."
-        if refunds
-        else "No GPU is leased in these hours.",
+        f" {price(ceil(refunds / kwh))} a kWh covers.",
     ]
 
 

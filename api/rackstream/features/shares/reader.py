@@ -117,14 +117,15 @@ async def read_rules(platform: Platform, cluster_id: int) -> Rules:
     limits = record_of(HoldingLimits, await identity.read("limitsOf", share))
     scheduled, limits_at = await identity.read("scheduledLimits", share)
     countries, countries_at = await identity.read("scheduledCountries", share)
+    holders = await identity.read("holdersOf", share)
+    excluded = await _excluded_countries(platform, share) if limits.excludes_countries else ()
+    scheduled_limits = record_of(HoldingLimits, scheduled) if limits_at else None
     return Rules(
         cluster_id=cluster_id,
-        holders=await identity.read("holdersOf", share),
+        holders=holders,
         limits=limits,
-        excluded_countries=await _excluded_countries(platform, share)
-        if limits.excludes_countries
-        else (),
-        scheduled_limits=record_of(HoldingLimits, scheduled) if limits_at else None,
+        excluded_countries=excluded,
+        scheduled_limits=scheduled_limits,
         limits_at=limits_at or None,
         scheduled_countries=tuple(countries),
         countries_at=countries_at or None,

@@ -45,12 +45,14 @@ async def plan_admission(platform: Platform, provider: KeySigner, wallet: Addres
     if await identity.can_receive(wallet):
         return Plan()
     known = await identity.attestation_of(wallet)
+    if known:
+        investor_id = known.investor_id
+    else:
+        investor_id = investor_id_of(wallet, "a local chain keeps no secrets")
     attestation = await new_attestation(
         platform,
         wallet,
-        investor_id=known.investor_id
-        if known
-        else investor_id_of(wallet, "a local chain keeps no secrets"),
+        investor_id=investor_id,
         country=_COUNTRY,
         investor_class=InvestorClass.PROFESSIONAL,
         seconds=_ADMISSION_SECONDS,

@@ -19,6 +19,8 @@ from rackstream.kit.cli.options import (
 from rackstream.option_names import option
 
 if TYPE_CHECKING:
+    from rich.console import RenderableType
+
     from rackstream.chain.plan import Plan
     from rackstream.features.trades.plans import TradePlanner
     from rackstream.kit.cli.run import Run
@@ -48,15 +50,17 @@ async def list_market(
     block = await platform.client.block()
     offers = await reader.book(block.number, await platform.now(), cluster_id)
     trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
-    run.show(
-        {
-            "block": AnswerBlock.from_record(block),
-            "offers": [schemas.listed_offer(offer) for offer in offers],
-            "trades": [schemas.listed_trade(done) for done in trades],
-        },
-        *([tables.offers_table(cluster_id, offers)] if with_offers else ()),
-        *([tables.trades_table(cluster_id, trades)] if with_trades else ()),
-    )
+    document = {
+        "block": AnswerBlock.from_record(block),
+        "offers": [schemas.listed_offer(offer) for offer in offers],
+        "trades": [schemas.listed_trade(done) for done in trades],
+    }
+    parts: list[RenderableType] = []
+    if with_offers:
+        parts.append(tables.offers_table(cluster_id, offers))
+    if with_trades:
+        parts.append(tables.trades_table(cluster_id, trades))
+    run.show(document, *parts)
 
 
 class TradeTerms(TypedDict):

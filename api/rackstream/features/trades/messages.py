@@ -71,7 +71,8 @@ def describe_offer(offer: ShareOffer) -> str:
 
 
 def describe_take(offer: ShareOffer, units: int) -> str:
-    return f"You {'buy' if offer.is_sale else 'sell'} {_lot(offer, units)}."
+    verb = "buy" if offer.is_sale else "sell"
+    return f"You {verb} {_lot(offer, units)}."
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
@@ -107,23 +108,29 @@ def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]
     """
     prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
     warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
-    return [*warnings, *([f"Warning: {_unfilled(order, takes)}"] if order.rest(takes) else [])]
+    if order.rest(takes):
+        warnings.append(f"Warning: {_unfilled(order, takes)}")
+    return warnings
 
 
 def describe_order(order: Order, takes: Sequence[Take]) -> str:
     if not takes:
-        return f"No offer to {'sell' if order.is_purchase else 'buy'} fits this order now."
+        other_side = "sell" if order.is_purchase else "buy"
+        return f"No offer to {other_side} fits this order now."
+    verb = "buy" if order.is_purchase else "sell"
     units = units_of(takes)
     usd6 = cost_of(takes)
     return (
-        f"In all you {'buy' if order.is_purchase else 'sell'} {share_count(units)} for"
+        f"In all you {verb} {share_count(units)} for"
         f" {cents(usd6)}, at an average of {_average(units, usd6)} a share."
     )
 
 
 def summarise_trade(cluster_id: int, units: int, usd6: int, *, buys: bool) -> Summary:
-    lot = "You get" if buys else "You sell", f"{share_count(units)} at {_average(units, usd6)}"
-    return Summary(f"{'Buy' if buys else 'Sell'} shares of cluster {cluster_id}", usd6, [lot])
+    lot = f"{share_count(units)} at {_average(units, usd6)}"
+    if buys:
+        return Summary(f"Buy shares of cluster {cluster_id}", usd6, [("You get", lot)])
+    return Summary(f"Sell shares of cluster {cluster_id}", usd6, [("You sell", lot)])
 
 
 def summarise_offer(offer: ShareOffer) -> Summary:
@@ -166,12 +173,17 @@ def _unfilled(order: Order, takes: Sequence[Take]) -> str:
 
 def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
     """Return {label: price} for the ask or bid. In a thin market, use the best offer's price."""
-    name, usd6, best = (
-        ("lowest ask", quotes.ask_usd6, quotes.ask)
-        if is_sale
-        else ("best bid", quotes.bid_usd6, quotes.bid)
-    )
-    return {name: usd6 or (best.terms.price_usd6 if best else None)}
+    if is_sale:
+        name = "lowest ask"
+        usd6 = quotes.ask_usd6
+        best = quotes.ask
+    else:
+        name = "best bid"
+        usd6 = quotes.bid_usd6
+        best = quotes.bid
+    if not usd6:
+        usd6 = best.terms.price_usd6 if best else None
+    return {name: usd6}
 
 
 def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[str]:

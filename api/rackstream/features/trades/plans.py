@@ -108,7 +108,8 @@ class TradePlanner:
         approval = await self._approval(maker, offer, offer.shares, share, now)
         warnings = words.warn_maker(offer, await self._quotes(offer.cluster_id, now))
         warnings += await read_share_warnings(self._platform, offer.cluster_id, not offer.is_sale)
-        warnings += [] if offer.is_sale else [STANDING_OFFER]
+        if not offer.is_sale:
+            warnings.append(STANDING_OFFER)
         return Plan.of(
             approval,
             action,
@@ -245,15 +246,12 @@ class TradePlanner:
                 text = f"The sale needs {share_count(units)}, and you can sell {shares(held)}."
                 raise TradeRefused(text, value=units, limit=held)
             approval = await self._approval(taker, first, units, share, await self._platform.now())
-        trades = (
-            Step(
-                self.market.address,
-                self.market.encode("take", astuple(take.offer.terms), take.units) + tag,
-                words.describe_take(take.offer.terms, take.units),
-            )
-            for take in takes
-        )
-        return [*([approval] if approval else []), *trades]
+        steps = [approval] if approval else []
+        for take in takes:
+            data = self.market.encode("take", astuple(take.offer.terms), take.units) + tag
+            text = words.describe_take(take.offer.terms, take.units)
+            steps.append(Step(self.market.address, data, text))
+        return steps
 
     async def _ordered_before(
         self, book: TradeBook, taker: Address, order: Order, now: int
@@ -268,8 +266,9 @@ class TradePlanner:
             return None
         units = sum(deal.shares for deal in recent)
         usd6 = sum(deal.amount_usd6 for deal in recent)
+        verb = "bought" if order.is_purchase else "sold"
         return (
-            f"You have already {'bought' if order.is_purchase else 'sold'} {share_count(units)} of"
+            f"You have already {verb} {share_count(units)} of"
             f" this cluster for {cents(usd6)} since {utc(recent[0].time)}."
         )
 
@@ -419,7 +418,10 @@ async def near_market(
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
-        worse = (offer.terms.price_usd6 - market) * (1 if order.is_purchase else -1)
+        if order.is_purchase:
+            worse = offer.terms.price_usd6 - market
+        else:
+            worse = market - offer.terms.price_usd6
         if 100 * worse > words.FAR_PERCENT * market and not order.offer_id:
             return
         yield offer

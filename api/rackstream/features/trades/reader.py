@@ -270,11 +270,13 @@ class ShareOfferReader:
             return 0
         share = ClusterShare(platform.client, cluster.share)
         # Check only the maker's rules: a seller's lock-up, a buyer's admission and country.
-        token, balance, parties = (
-            (share, "availableBalanceOf", (maker, ZERO_ADDRESS))
-            if offer.is_sale
-            else (platform.stablecoin, "balanceOf", (ZERO_ADDRESS, maker))
-        )
+        token = share if offer.is_sale else platform.stablecoin
+        if offer.is_sale:
+            balance = "availableBalanceOf"
+            parties = (maker, ZERO_ADDRESS)
+        else:
+            balance = "balanceOf"
+            parties = (ZERO_ADDRESS, maker)
         held, approved, (refusal, _) = await asyncio.gather(
             token.read(balance, maker, block=block),
             token.read(

@@ -163,17 +163,18 @@ class DecisionReader:
         after = _max_yearly_cost_up(new)
         text = f"The running cost stays at most {dollars(after)} a year."
         if after != before:
+            per_share = await self._per_share(abs(after - before))
+            direction = "more" if after > before else "less"
             text = (
                 f"The running cost can reach {dollars(after)} a year, instead of {dollars(before)}."
-                f" That is {await self._per_share(abs(after - before))}"
-                f" {'more' if after > before else 'less'}, paid before holders."
+                f" That is {per_share} {direction}, paid before holders."
             )
-        reserves = [
+        new_reserve, old_reserve = [
             f"{percent(spec.reserve_share_bps, BPS)} up to {dollars(spec.reserve_target_usd6)}"
             for spec in (new, old)
         ]
-        if reserves[0] != reserves[1]:
-            text += f" The reserve takes {reserves[0]}, instead of {reserves[1]}."
+        if new_reserve != old_reserve:
+            text += f" The reserve takes {new_reserve}, instead of {old_reserve}."
         return text
 
     async def _sale_effect(self, price_usd6: int) -> str:
@@ -199,10 +200,11 @@ class DecisionReader:
         moved = min(principal_usd6, debts[payee])
         before = interest_up(moved, old.terms.rate_bps, _YEAR)
         after = interest_up(moved, rate_bps, _YEAR)
+        per_share = await self._per_share(abs(after - before))
+        direction = "more" if after > before else "less"
         return (
             f"{dollars(moved)} of debt moves to the new loan. Its interest is {dollars(after)} a"
-            f" year, instead of {dollars(before)}: {await self._per_share(abs(after - before))}"
-            f" {'more' if after > before else 'less'}."
+            f" year, instead of {dollars(before)}: {per_share} {direction}."
         )
 
     async def _operator_effect(self) -> str:
@@ -213,7 +215,9 @@ class DecisionReader:
             "The running cost does not change: whoever operates is paid at most"
             f" {dollars(_max_yearly_cost_up(await self._spec()))} a year."
         )
-        return text + (f" {dollars(unpaid)} of unpaid cost stays with the role." if unpaid else "")
+        if unpaid:
+            text += f" {dollars(unpaid)} of unpaid cost stays with the role."
+        return text
 
     @property
     def _offering(self) -> Offering:

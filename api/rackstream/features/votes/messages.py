@@ -36,7 +36,9 @@ def proposers_text(proposal: Proposal) -> str:
     text = proposal.description.decode(errors="replace")
     text = " ".join(text.removesuffix(f"#proposer={proposal.proposer}").split())
     shown = "".join(letter if letter.isprintable() else "�" for letter in text[:MAX_TEXT])
-    return shown + ("…" if len(text) > MAX_TEXT else "")
+    if len(text) > MAX_TEXT:
+        shown += "…"
+    return shown
 
 
 def describe_state(proposal: Proposal) -> str:
@@ -78,7 +80,8 @@ def describe_proposal(proposal: Proposal) -> Iterator[str]:
     for related in proposal.related_delegations:
         yield f"  Warning: {describe_delegation(related)}"
     text = proposers_text(proposal)
-    yield f"  Proposed by {proposal.proposer}" + (f", who writes: “{text}”" if text else "")
+    quotation = f", who writes: “{text}”" if text else ""
+    yield f"  Proposed by {proposal.proposer}{quotation}"
 
 
 def describe_objection(due: DueObjection) -> str:

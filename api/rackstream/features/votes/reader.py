@@ -273,9 +273,13 @@ class VoteReader:
         if snapshot_at < block.time:
             quorum = await governor.read("quorum", snapshot_at, block=at)
         else:
-            quorum = -(-await seat.share.read("totalSupply", block=at) * QUORUM_BPS // BPS)
+            supply = await seat.share.read("totalSupply", block=at)
+            # The quorum is rounded up.
+            quorum = -(-supply * QUORUM_BPS // BPS)
         words = DecisionReader(self._platform, seat.cluster_id, seat.vehicle, block)
         is_open = state in _OPEN
+        decisions = [await words.read(data, is_open=is_open) for data in fields["calldatas"]]
+        related = await self._related_delegations(seat, snapshot_at, block) if is_open else ()
         return Proposal(
             id=proposal_id,
             proposer=fields["proposer"],
@@ -289,10 +293,8 @@ class VoteReader:
             votes_against=against,
             abstentions=abstentions,
             quorum=quorum,
-            decisions=[await words.read(data, is_open=is_open) for data in fields["calldatas"]],
-            related_delegations=await self._related_delegations(seat, snapshot_at, block)
-            if is_open
-            else (),
+            decisions=decisions,
+            related_delegations=related,
         )
 
     async def _related_delegations(

@@ -37,7 +37,8 @@ class Assurance:
     def label(self) -> str:
         name = "attestation promised" if self.level is Level.PROMISED else self.level.value
         ending = f" until {utc(self.ends_at)}" if self.ends_at else ""
-        return f"{name}{ending}{' (simulated)' if self.is_simulated else ''}"
+        simulated = " (simulated)" if self.is_simulated else ""
+        return f"{name}{ending}{simulated}"
 
     @property
     def meaning(self) -> str:

@@ -77,7 +77,9 @@ async def find_claims(
     waiting = sorted(earned, key=earned.__getitem__, reverse=True)
     due: dict[ClusterId, int] = {}
     refusals: dict[ClusterId, ContractReverted] = {}
-    while waiting and (room := (limit or len(earned)) - len(due)):
+    max_clusters = limit or len(earned)
+    while waiting and len(due) < max_clusters:
+        room = max_clusters - len(due)
         tried = waiting[:room]
         waiting = waiting[room:]
         answers = await map_concurrently(simulate, tried, _PARALLEL_CLAIMS)
@@ -92,11 +94,10 @@ async def find_claims(
         payees = await asyncio.gather(*(shares[number].payee_of(owner) for number in chosen))
         verb = "pays" if len(chosen) == 1 else "pay"
         text = _paid(verb, {number: due[number] for number in chosen}, set(payees))
-        steps.append(
-            shares[chosen[0]].step("claimFor", owner, text=text)
-            if len(chosen) == 1
-            else platform.get(HolderDesk).step("claimMany", owner, chosen, text=text)
-        )
+        if len(chosen) == 1:
+            steps.append(shares[chosen[0]].step("claimFor", owner, text=text))
+        else:
+            steps.append(platform.get(HolderDesk).step("claimMany", owner, chosen, text=text))
     return Claims(steps, refusals, postponed=len(waiting), usd6=sum(due.values()))
 
 

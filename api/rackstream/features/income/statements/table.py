@@ -80,7 +80,8 @@ class TableReader:
         self._paid: dict[int, int] = {}
         self._used = [key for key in self._keys if key in rows and self._is_used(key)]
         self.summary = Summary(form.name, {key: rows.place(key).name for key in self._used})
-        self.summary.warnings += [form.warning] if form.warning else []
+        if form.warning:
+            self.summary.warnings.append(form.warning)
         place = rows.place("amount")
         require_dollars(" ".join([place.label, *rows.titles]), "the heading", None)
         if re.fullmatch("[A-Z]{3}", place.unit) and place.unit not in ("USD", "NET"):
@@ -88,7 +89,8 @@ class TableReader:
             raise TableRefused(f"the amounts are in {place.unit}. If they are dollars, {remedy}")
         is_in_cents = "cents" in words(place.label) or (form.is_in_cents and not place.unit)
         self._divisor = 100 if is_in_cents else 1
-        self.summary.notes += ["The amounts are in cents."] if is_in_cents else []
+        if is_in_cents:
+            self.summary.notes.append("The amounts are in cents.")
 
     def _is_used(self, key: str) -> bool:
         """Whether a column affects the result. A column of unpaid balances, fees or tax is ignored
@@ -175,8 +177,10 @@ class TableReader:
 
     def _numbers(self, found: Sequence[Entry]) -> dict[str, dict[int, int]]:
         """Parse each unread column that holds only amounts, with their signs, by row number."""
+        if not found:
+            return {}
         numbers = {}
-        for name in found[0].unread if found else ():
+        for name in found[0].unread:
             texts = {entry.unread[name] for entry in found}
             if not all(is_placeholder(text) or re.search(r"\d", text) for text in texts):
                 continue
@@ -184,7 +188,11 @@ class TableReader:
             cells = {entry.row: without_sign(entry.unread[name]) for entry in filled}
             with suppress(InvalidInput):
                 values = self._parsed([(row, text) for row, (text, _) in cells.items()], name)
-                numbers[name] = {row: -n if cells[row][1] else n for row, n in values.items()}
+                signed = {}
+                for row, amount in values.items():
+                    _, is_negative = cells[row]
+                    signed[row] = -amount if is_negative else amount
+                numbers[name] = signed
         return numbers
 
     def _amounts(self, key: str, found: Sequence[Entry]) -> dict[int, int]:

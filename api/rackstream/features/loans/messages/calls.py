@@ -357,9 +357,13 @@ class CallPage:
     @property
     def consents(self) -> str:
         """List the offices that agreed or objected, with the time of each answer."""
-        return ". ".join(
-            f"{OFFICES[office].capitalize()} {'agreed' if consent.agreed else 'objected'}"
-            f" {filters.moment(consent.given_at, self.now)}"
-            + ("" if consent.agreed else f"; that lapses on {filters.day(consent.lapses_at)}")
-            for office, consent in self.call.consents.items()
-        )
+        sentences = []
+        for office, consent in self.call.consents.items():
+            name = OFFICES[office].capitalize()
+            moment = filters.moment(consent.given_at, self.now)
+            if consent.agreed:
+                sentences.append(f"{name} agreed {moment}")
+            else:
+                lapse_day = filters.day(consent.lapses_at)
+                sentences.append(f"{name} objected {moment}; that lapses on {lapse_day}")
+        return ". ".join(sentences)

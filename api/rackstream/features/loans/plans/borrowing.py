@@ -106,10 +106,13 @@ async def _compare_with_income(
     since = block.time - PERIOD_SECONDS
     table = tuple(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))
     service = DebtService(loan.principal_usd6, loan.rate_bps, block.time, table)
-    due = burden = service.burden_up(block.time)
-    for other in reading.loans if reading else ():
+    burden = service.burden_up(block.time)
+    due = burden
+    other_loans = reading.loans if reading else ()
+    for other in other_loans:
         if other.address == loan.payee:
-            takes_risk |= burden <= other.service.burden_up(block.time)
+            if burden <= other.service.burden_up(block.time):
+                takes_risk = True
         elif other.debt_usd6:
             due += other.service.burden_up(block.time)
     if (earned := await reader.earned_usd6(cluster_id, since, block)) >= due:
@@ -118,7 +121,8 @@ async def _compare_with_income(
         f"the cluster's loans would need {dollars(due)} every 30 days, and the last 30 days left"
         f" {dollars(earned)} after running cost. In a default, lenders can have it sold"
     )
-    is_new = not 0 < (await platform.cluster(cluster_id)).first_epoch <= epoch_at(since)
+    cluster = await platform.cluster(cluster_id)
+    is_new = not 0 < cluster.first_epoch <= epoch_at(since)
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
         return [f"Warning: {text}."]
     advice = f"Choose {_NEW_CLUSTER_PERIODS} periods or more" if is_new else "Borrow less or longer"
@@ -251,11 +255,14 @@ async def sweep_cash(
 ) -> Plan:
     """Plan to start or stop a cash sweep, in which all income after running cost repays a loan."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    text = f"{'Start' if is_on else 'Stop'} the cash sweep for the loan {facility.address}."
-    terms = ["All income after running cost repays the loan. Holders get nothing meanwhile."]
-    return Plan.of(
-        facility.step("sweepCash", is_on, document, text=text), terms=terms if is_on else []
-    )
+    if is_on:
+        verb = "Start"
+        terms = ["All income after running cost repays the loan. Holders get nothing meanwhile."]
+    else:
+        verb = "Stop"
+        terms = []
+    text = f"{verb} the cash sweep for the loan {facility.address}."
+    return Plan.of(facility.step("sweepCash", is_on, document, text=text), terms=terms)
 
 
 async def winding_up(
@@ -278,9 +285,10 @@ async def winding_up(
         wait = await vehicle.read("NOTICE_SECONDS")
         reason = "notice"
     min_usd6 = debt
-    for facility in await facilities_of(vehicle) if debt else ():
-        loan = await facility.loan(block=NEXT_BLOCK)
-        min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, wait)
+    if debt:
+        for facility in await facilities_of(vehicle):
+            loan = await facility.loan(block=NEXT_BLOCK)
+            min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, wait)
     if price_usd6 < min_usd6 and (floor or not is_in_default):
         raise Incoherent(
             f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
@@ -295,7 +303,9 @@ async def winding_up(
         f" {price(parts.operator_usd6)}, to the holders {price(parts.holders_usd6)}"
     )
     call = VehicleCall.to(vehicle, "windUp", payer, price_usd6, kind, document)
-    low = [
-        f"Warning: nothing is sold unless a bid reaches the floor, {at_least(floor or 0)} today."
-    ]
-    return replace(call, notes=[division, *(low if price_usd6 < (floor or 0) else [])])
+    notes = [division]
+    if floor and price_usd6 < floor:
+        notes.append(
+            f"Warning: nothing is sold unless a bid reaches the floor, {at_least(floor)} today."
+        )
+    return replace(call, notes=notes)

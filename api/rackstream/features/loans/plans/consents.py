@@ -81,11 +81,12 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
         payer, price_usd6, *_ = sale
         if payer == sender:
             approval = await platform.approval(sender, vehicle, price_usd6)
-            terms.append(
-                f"You pay {price(price_usd6)} now. You can withdraw it if you are outbid."
-                if await governance_of(vehicle)
-                else f"You are the buyer, and pay {price(price_usd6)} now."
-            )
+            if await governance_of(vehicle):
+                terms.append(
+                    f"You pay {price(price_usd6)} now. You can withdraw it if you are outbid."
+                )
+            else:
+                terms.append(f"You are the buyer, and pay {price(price_usd6)} now.")
         elif (allowed := await platform.stablecoin.allowance(payer, vehicle.address)) < price_usd6:
             raise NotReady(
                 f"the buyer {payer} has not approved the price, {price(price_usd6)}, for"

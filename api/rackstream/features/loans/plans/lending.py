@@ -62,9 +62,13 @@ async def fund(
     text = f"Lend {price(usd6)} to cluster {cluster_id}."
     debt, limit = await facility.lendable(block=NEXT_BLOCK)
     is_all = limit is LendingLimit.REFINANCED_DEBT and usd6 > debt and await keeps_promises(vehicle)
+    lent_usd6 = usd6
+    deposit_argument = usd6
     if is_all:
+        lent_usd6 = debt
+        deposit_argument = _ALL
         text = f"Repay the old loan of cluster {cluster_id} in full, with at most {price(usd6)}."
-    await _require_lendable(platform, cluster_id, facility, lender, debt if is_all else usd6)
+    await _require_lendable(platform, cluster_id, facility, lender, lent_usd6)
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     assert reading is not None
@@ -81,7 +85,7 @@ async def fund(
         await _require_whole_refinancing(Facility(platform.client, payee), usd6)
     return Plan.of(
         await platform.approval(lender, facility, usd6),
-        facility.step("deposit", _ALL if is_all else usd6, lender, text=text),
+        facility.step("deposit", deposit_argument, lender, text=text),
         terms=[
             *describe_terms(rank, reading.loans[rank - 1], block.time),
             await assurance_term(platform, cluster_id),
@@ -139,33 +143,33 @@ async def _require_lendable(
         raise LendingRefused("nobody can lend now: the offices have blocked deposits to this loan")
     max_usd6, limit = await facility.lendable(block=NEXT_BLOCK)
     if usd6 > max_usd6:
-        raise LendingRefused(
-            f"{price(usd6)} is more than can be lent now, {price(max_usd6)}: {_CAPS[limit]}"
-            if limit in _CAPS
-            else f"nobody can lend now: {await _why_closed(platform, cluster_id, facility, limit)}",
-            value=usd6,
-            limit=max_usd6,
-        )
+        if limit in _CAPS:
+            text = f"{price(usd6)} is more than can be lent now, {price(max_usd6)}: {_CAPS[limit]}"
+        else:
+            reason = await _why_closed(platform, cluster_id, facility, limit)
+            text = f"nobody can lend now: {reason}"
+        raise LendingRefused(text, value=usd6, limit=max_usd6)
     shares = await facility.read("previewDeposit", usd6, block=NEXT_BLOCK)
     if shares < (min_shares := await facility.min_mint(block=NEXT_BLOCK)):
         old = Facility(platform.client, await facility.read("refinances"))
         if old.address != ZERO_ADDRESS:
             debt = await old.debt_usd6(block=NEXT_BLOCK)
-            if 0 < debt - await facility.read("previewMint", min_shares, block=NEXT_BLOCK) < UNIT:
+            min_usd6 = await facility.read("previewMint", min_shares, block=NEXT_BLOCK)
+            if 0 < debt - min_usd6 < UNIT:
                 raise LendingRefused(
                     f"a loan is refinanced in full or not at all. It is owed {price(debt)}: name a"
                     " little more, and only the debt is taken",
                     value=usd6,
                     limit=debt,
                 )
-        raise LendingRefused(
-            f"{price(usd6)} is too little: the first deposit makes the terms final, and is at least"
-            f" a tenth of the principal for the accepted GPUs, {price(min_shares)}"
-            if min_shares > 1
-            else f"{price(usd6)} is too little for a vault share",
-            value=shares,
-            limit=min_shares,
-        )
+        if min_shares > 1:
+            text = (
+                f"{price(usd6)} is too little: the first deposit makes the terms final, and is at"
+                f" least a tenth of the principal for the accepted GPUs, {price(min_shares)}"
+            )
+        else:
+            text = f"{price(usd6)} is too little for a vault share"
+        raise LendingRefused(text, value=shares, limit=min_shares)
     held = await facility.balance_of(lender)
     refusal, value = await identity.read_all(
         "refusalOf", facility.address, ZERO_ADDRESS, lender, shares, 0, held, block=NEXT_BLOCK

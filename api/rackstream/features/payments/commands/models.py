@@ -224,10 +224,11 @@ async def quote(
     gpus = tuple((uuids or "").replace(",", " ").split())
     if gpus and upstream is None:
         raise click.UsageError("--uuids needs --upstream")
-    ceiling = Price(
-        input_ if input_ceiling is None else input_ceiling,
-        output if output_ceiling is None else output_ceiling,
-    )
+    if input_ceiling is None:
+        input_ceiling = input_
+    if output_ceiling is None:
+        output_ceiling = output
+    ceiling = Price(input_ceiling, output_ceiling)
     floor = Price(input_, output)
     now = await run.platform.now()
     prices = Quote(

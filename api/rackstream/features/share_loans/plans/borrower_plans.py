@@ -142,10 +142,12 @@ async def _shares_to_add(
     given = min(needed, available) if units is None else units
     if given < needed:
         limit_usd6 = terms.limit_down(held + given, min_holding)
-        uncounted = f", of which the least holding of {shares(min_holding)} does not count"
+        uncounted = ""
+        if min_holding:
+            uncounted = f", of which the least holding of {shares(min_holding)} does not count"
         raise ShareLoanRefused(
             f"A loan of {price(amount_usd6)} needs {share_count(held + needed)}"
-            f"{uncounted if min_holding else ''}. With {share_count(held + given)} you can borrow"
+            f"{uncounted}. With {share_count(held + given)} you can borrow"
             f" {price(limit_usd6)}.",
             limit=limit_usd6,
         )
@@ -239,11 +241,9 @@ async def plan_price(
         min_holding = position.stored.least_holding
         text = f"You offer the loan’s shares at {price(price_usd6)} each until {utc(until)}."
         text += " Buyers can take as many as repay the loan"
-        text += (
-            f", and {share_count(min_holding)} more. If fewer would remain, all."
-            if min_holding
-            else "."
-        )
+        if min_holding:
+            text += f", and {share_count(min_holding)} more. If fewer would remain, all"
+        text += "."
         if price_usd6 < position.floor_usd6:
             text += f" To protect the lender, they pay at least {price(position.floor_usd6)} now."
     return await context.plan(text, "setPrice", *loan, price_usd6, until)

@@ -110,9 +110,13 @@ def _ask(
         raise click.ClickException(f"no admission service answers at {service}") from None
     if answer.is_error:
         raise click.ClickException(str(content.get("detail", answer.status_code)))
+    applications = content if isinstance(content, list) else [content]
     lines = [
         f"{item['code']}  {utc(item['createdAt'])}  {item['wallet']}  {item['state']:8}"
         f"  {item['investorId'] or 'new wallet'}  {_remark(item)}".rstrip()
-        for item in (content if isinstance(content, list) else [content])
+        for item in applications
     ]
-    click.echo(json.dumps(content, indent=2) if is_json else "\n".join(lines) or "No applications.")
+    if is_json:
+        click.echo(json.dumps(content, indent=2))
+    else:
+        click.echo("\n".join(lines) or "No applications.")
