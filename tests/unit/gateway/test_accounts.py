@@ -18,6 +18,7 @@ from rackstream.chain.contracts import InferencePayments
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ChainUnavailable
+from rackstream.gateway.group.reports import Reports
 from rackstream.gateway.vouchers import accounts as accounts_module
 from rackstream.gateway.vouchers.accounts import Accounts
 from rackstream.gateway.vouchers.ledger import Channel
@@ -130,6 +131,22 @@ async def test_read__unknown_payer__is_not_cached(known):
     channel = await known.channel()
     assert channel is not looked
     assert await known.accounts.read(known.payer, key) is channel
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+async def test_is_at_risk__withdrawal_leaves_enough_for_one_channel__only_if_others_are_unknown(
+    known, collector, customer, is_own
+):
+    await known.note_forty()
+    collector.payments.requestWithdrawal(9 * USD, sender=customer)
+    if is_own:
+        await known.channel()
+    known.accounts.owns = lambda _: is_own
+    reports = Reports(store=None, fleet=None, slots=None, accounts=known.accounts, clock=None)
+
+    channel = await reports.channel(known.payer, parse_address(KEY.address, "key"))
+
+    assert channel.is_at_risk(channel.payer.withdrawable_at) is not is_own
 
 
 async def test_read__cached_meanwhile__counts_its_charges_once(known, monkeypatch):

@@ -74,10 +74,10 @@ class Reports:
     async def channel(self, payer: Address, key: Address) -> Channel:
         """Read a channel without caching it, because another process may charge it."""
         channel = await self.accounts.read(payer, key)
-        if not channel.payer.channels:
-            # The payer's other debts are unknown here, so any withdrawal may leave too little.
-            channel.payer.channels.append(channel)
-            channel.payer.balance_usd6 = 0
+        if self.accounts.is_cached(payer, key):
+            return channel
+        # The payer's other debts are unknown here, so any withdrawal may leave too little.
+        channel.payer.balance_usd6 = 0
         return channel
 
     def mark_public(self, payer: Address, key: Address) -> None:

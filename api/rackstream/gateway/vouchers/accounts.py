@@ -113,6 +113,9 @@ class Accounts:
             channel.payer.channels += cached.channels
         return channel
 
+    def is_cached(self, payer: Address, key: Address) -> bool:
+        return (payer, key) in self._channels
+
     def require_recent_chain(self) -> None:
         """Raise ChainUnavailable if the last read of the chain is over MAX_CHAIN_AGE_SECONDS
         old."""
