@@ -326,7 +326,7 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
     to the local reporter, and tell the user once the gateway is ready."""
     urls = programs.urls_of(config)
     submits_manifest = "reporter" in urls and config.listed is not None
-    submitted_version = None
+    submitted_version: int | None = None
     is_starting = "gateway" in urls
     refusal = ""
     while True:
@@ -335,7 +335,11 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
         if _is_pause_requested(config):
             say("All services but the agent stop until another command has finished.")
             return
-        version = config.manifest.stat().st_mtime_ns if submits_manifest else None
+        version = submitted_version
+        if submits_manifest:
+            # An editor may remove the file for a moment while it saves.
+            with suppress(FileNotFoundError):
+                version = config.manifest.stat().st_mtime_ns
         if version != submitted_version:
             try:
                 gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)

@@ -373,7 +373,8 @@ async def _manifests(
         )
     registry = Platform(client, setup.deployment).registry
     epoch = epoch_at(await chain.now(setup.settings, client))
-    missing = []
+    # Maps the label of each missing manifest to its cluster.
+    missing: dict[str, int] = {}
     are_answering = False
     for number in range(1, await registry.cluster_count() + 1):
         if (await registry.cluster(number)).status is ClusterStatus.RETIRED:
@@ -383,7 +384,7 @@ async def _manifests(
             if any(answer is not None for answer in answers):
                 are_answering = True
             if not any(answers):
-                missing.append(text)
+                missing[text] = number
     if not missing:
         return good("gpus", "the GPU manifests of all clusters are known")
     if not are_answering:
@@ -394,7 +395,7 @@ async def _manifests(
         "gpus",
         f"no reporter has the GPU manifest of cluster {', '.join(missing)}. These GPUs cannot be"
         " measured until the issuer submits it:"
-        f" `rackstream cluster go-live {missing[0]} --reporter URL --gpus gpus.json`",
+        f" `rackstream cluster go-live {min(missing.values())} --reporter URL --gpus gpus.json`",
     )
 
 

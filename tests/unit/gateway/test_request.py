@@ -166,6 +166,7 @@ def test_parse__usual_batch_of_token_ids__is_accepted():
         (CHAT, {"messages": HI, "top_logprobs": 1_000}),
         (CHAT, {"messages": HI, "model": "m" * 129}),
         (CHAT, {"messages": [{"role": "user", "content": [{"type": "image_url"}]}]}),
+        (CHAT, {"messages": [{"role": "user", "content": x} for x in ("a", [{"type": []}])]}),
         (COMPLETIONS, {"prompt": ["a"] * 40, "n": 2}),
         (COMPLETIONS, {"prompt": ["a"] * (MAX_ANSWERS + 1)}),
         (COMPLETIONS, {"prompt": [1.5]}),

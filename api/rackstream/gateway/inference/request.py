@@ -420,7 +420,8 @@ def _message(message: Mapping[str, Any]) -> list[str]:
         if name == "content" and isinstance(value, list):
             for part in value:
                 kind = part.get("type") if isinstance(part, dict) else None
-                text = part[kind] if kind in _TEXT_PARTS and kind in part else None
+                is_text = isinstance(kind, str) and kind in _TEXT_PARTS
+                text = part.get(kind) if is_text else None
                 if not isinstance(text, str):
                     raise Malformed("content", part, "parts of type text")
                 texts.append(text)
