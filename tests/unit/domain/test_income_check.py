@@ -63,7 +63,8 @@ def test_check_income__half_is_kept__names_the_missing_half_of_the_stated_month(
 
 def test_check_income__rents_have_fallen_for_years__matches():
     found = check(950, statements(lambda usd6, _: usd6))
-    assert (found.result, round(found.received_bps, -3)) == (Result.MATCHES, 10_000)
+    assert found.result is Result.MATCHES
+    assert round(found.received_usd6 / found.expected_usd6, 1) == 1
 
 
 def test_check_income__a_later_start_of_the_skim__is_low_within_66_days():

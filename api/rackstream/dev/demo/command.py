@@ -98,7 +98,14 @@ def cli(
     from rackstream.dev.demo.run import DemoOptions, run
 
     options = DemoOptions(
-        trace, requests, epochs, an_hour, price_usd6, rent_usd6, trace_layout, requests_layout
+        trace=trace,
+        requests=requests,
+        epochs=epochs,
+        an_hour=an_hour,
+        price_usd6=price_usd6,
+        rent_usd6=rent_usd6,
+        trace_layout=trace_layout,
+        requests_layout=requests_layout,
     )
     raise SystemExit(run(options, launcher, output, is_full=is_full))
 

@@ -29,7 +29,6 @@ _FIRST_REPORTER = 20
 _FIRST_TRANSMITTER = 24
 _FIRST_AGENT = 30
 _FIRST_SESSION = 40
-MAX_AGENTS = 10
 WITH_GAS = 40
 """The number of accounts that Anvil funds with gas, starting at index 0."""
 
@@ -122,5 +121,5 @@ def session_keys(count: int) -> tuple[Account, ...]:
 
 
 def agents(count: int) -> tuple[Account, ...]:
-    """Return the accounts of `count` agents. `count` may be up to MAX_AGENTS."""
+    """Return the accounts of `count` agents. `count` may be up to 10."""
     return _accounts(_FIRST_AGENT, tuple(f"agent-{n}" for n in range(1, count + 1)))

@@ -122,10 +122,6 @@ class IncomeCheck:
         return max(self.expected_usd6 - self.received_usd6, 0)
 
     @property
-    def received_bps(self) -> int:
-        return self.received_usd6 * BPS // (self.expected_usd6 or 1)
-
-    @property
     def is_warning(self) -> bool:
         is_compared = self.expected_usd6 != 0 and self.yardstick is not Basis.HISTORY
         patience_days = PROOF_DAYS if is_compared else UNCHECKED_DAYS
