@@ -29,8 +29,9 @@ _MAX_CACHED_CHARACTERS: Final = 4_096
 _count_cached = lru_cache(maxsize=2_048)(count_tokens)
 
 
+@lru_cache(maxsize=16)
 def _count_prompt(text: str) -> int:
-    """Count tokens line by line, with a cache. Prompts share many lines, and a gateway asks for a
+    """Count tokens line by line, with caches. Prompts share many lines, and a gateway asks for a
     prompt's token count just before it sends the same prompt."""
     lines = _LINE_BREAK.split(text)
     tokens = len(lines) - 1
