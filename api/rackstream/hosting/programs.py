@@ -22,6 +22,8 @@ RESTORED_FILE: Final = "restored"
 
 _READY_SECONDS: Final = 120.0
 
+_FROM_THE_CLOCK: Final = ("first_sequence", "silent_until_ms")
+
 
 def urls_of(config: Config) -> dict[str, str]:
     """Return the local URL of each service that has a port."""
@@ -79,6 +81,14 @@ def program_of(config: Config, name: str, database_url: str | None) -> Program:
         ready_seconds=_READY_SECONDS,
         directory=config.path.parent,
     )
+
+
+def lasting_settings(config: Config, name: str) -> dict[str, str]:
+    """Return a service's settings, except for defaults that depend on the time of its start."""
+    derived = _derived(config, name, urls_of(config))
+    for setting in _FROM_THE_CLOCK:
+        derived.pop(setting, None)
+    return {**derived, **config.services[name]}
 
 
 def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:

@@ -96,10 +96,11 @@ def _supervise(config: Config, say: Say) -> None:
 
 def _agent_set_up(config: Config) -> tuple[object, ...]:
     """Snapshot the agent's settings and key. `serve` restarts the agent if the snapshot changes."""
+    if "agent" not in config.services:
+        return ()
     files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
-    settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
     contents = {file.name: file.read_bytes() for file in files if file.exists()}
-    return repr(settings), contents
+    return programs.lasting_settings(config, "agent"), contents
 
 
 @contextmanager
