@@ -131,3 +131,15 @@ async def test_payers__request_served__until_it_cannot_be_sent_again():
     assert answers.payers() == [ALICE]
     time.now = 4 * KEPT_SECONDS
     assert answers.payers() == []
+
+
+def test_add_served__a_payer_has_not_returned__frees_its_memory():
+    time = Time()
+    answers = RecentAnswers(now=time)
+    answers.add_served(NAME)
+    answers.add_served(replace(NAME, payer=BOB))
+
+    time.now = 4 * KEPT_SECONDS
+    answers.add_served(NAME)
+
+    assert list(answers._payers) == [ALICE]

@@ -17,10 +17,12 @@ import time
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, TypeVar
 
 from rackstream.gateway.errors import RequestKeyReused
 from rackstream.types import Address, Digest
+
+_Key = TypeVar("_Key")
 
 KEPT_SECONDS: Final = 600
 """How long a client can retry a request. OpenAI's clients give up after ten minutes."""
@@ -134,7 +136,7 @@ class RecentAnswers:
         # Each answer is stored with the time when it was cached, oldest first.
         self._answers: OrderedDict[RequestName, tuple[float, RecentAnswer]] = OrderedDict()
         self._turns: dict[RequestName, _Turn] = {}
-        self._payers: dict[Address, float] = {}
+        self._payers: OrderedDict[Address, float] = OrderedDict()
         self.served: OrderedDict[bytes, float] = OrderedDict()
         """Maps each receipt to the time when this process served its request, oldest first."""
 
@@ -193,12 +195,8 @@ class RecentAnswers:
     def add_served(self, name: RequestName) -> None:
         """Record that a request is being served, and drop expired records."""
         now = self._now()
-        receipt_id = name.receipt_id
-        self._payers[name.payer] = now
-        self.served[receipt_id] = now
-        self.served.move_to_end(receipt_id)
-        while next(iter(self.served.values())) < now - _SERVED_SECONDS:
-            self.served.popitem(last=False)
+        _note_served(self._payers, name.payer, now)
+        _note_served(self.served, name.receipt_id, now)
 
     def _forget(self) -> None:
         """Drop the oldest answers until none has expired and the rest fit into the cache."""
@@ -208,3 +206,11 @@ class RecentAnswers:
                 return
             self._answers.popitem(last=False)
             self._bytes -= len(oldest.body)
+
+
+def _note_served(served_at: OrderedDict[_Key, float], key: _Key, now: float) -> None:
+    """Make `key` the newest entry, and drop the expired ones."""
+    served_at[key] = now
+    served_at.move_to_end(key)
+    while next(iter(served_at.values())) < now - _SERVED_SECONDS:
+        served_at.popitem(last=False)
