@@ -2,6 +2,7 @@
 
 import pytest
 
+from rackstream.chain.contracts import totals
 from tests.support.lagging import omitting
 from tests.support.scenario import USD
 
@@ -41,3 +42,20 @@ def test_view__an_event_is_omitted__shows_no_wrong_figure(borrowing, terminal, t
         assert "the node leaves events out" in terminal.refused("cluster view 1")
     with omitting(event, times=1):
         assert terminal.json("cluster view 1") == complete
+
+
+@pytest.mark.parametrize("kept", [[1, 2], [0, 2], [1]])
+def test_completed__gaps_before_between_or_after_payments__are_filled(
+    borrowing, record, trustee, kept
+):
+    for usd in (1, 2, 3):
+        borrowing.earn(trustee, usd * USD)
+
+    async def completed(platform):
+        total = totals.income(platform, 1)
+        block = (await platform.client.block()).number
+        events = await total.events(block)
+        return await total.completed([events[number] for number in kept], block)
+
+    amounts = [event.fields["amountUsd6"] for event in record.read(completed)]
+    assert amounts == [USD, 2 * USD, 3 * USD]

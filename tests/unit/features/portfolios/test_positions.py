@@ -130,6 +130,23 @@ def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, p
     assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == 0
 
 
+def test_claim__stablecoin_blocks_the_holder__warns_and_keeps_the_proceeds(
+    console, place, output, deployer
+):
+    _sell_hardware(place, 40 * USD)
+    due = place.share.balanceOf(place.ada) // SHARE * 40 * USD
+    before = place.coin.balanceOf(place.ada)
+    place.coin.blacklist(place.ada, sender=deployer)
+
+    console["claim"](place.ada)
+
+    assert "cannot be paid now" in output.getvalue()
+    assert _said_to_be_paid(output) == 0
+    place.coin.unBlacklist(place.ada, sender=deployer)
+    console["claim"](place.ada)
+    assert place.coin.balanceOf(place.ada) - before == due > 0
+
+
 @pytest.mark.parametrize("usd6_per_share", [5 * USD, 40 * USD])
 def test_claim__lender_against_sold_shares__gets_the_proceeds_up_to_the_debt(
     console, place, output, usd6_per_share
