@@ -457,6 +457,7 @@ async def test_gpus__no_reporter_has_the_manifests__noted_until_one_has(plan, wo
     await world.schedule_gpu_set(CLUSTER, b"\x77" * 32, from_epoch := FIRST_EPOCH + 1_000)
     text = await told(plan, NOTED, "gpus")
     assert f"GPU manifest of cluster {CLUSTER} (from epoch {from_epoch} on)." in text
+    assert f"`rackstream cluster go-live {CLUSTER} --reporter URL" in text
 
 
 async def test_peers__another_than_named__bad_with_both(plan, world):

@@ -4,6 +4,7 @@ import asyncio
 
 import httpx
 
+from rackstream.concurrency import cancel
 from rackstream.oracle.relay import Relay, create_relay_app
 
 
@@ -25,3 +26,17 @@ def test_relay__attested_cluster__passes_challenges_and_proofs_on():
         (202, "GET http://reporter/v1/challenges/7?clusterId=1"),
         (202, "POST http://reporter/v1/proofs {}"),
     ]
+
+
+async def test_submit__reporters_url_is_malformed__tells_the_agent_to_retry():
+    transport = httpx.MockTransport(lambda _: httpx.Response(202))
+    relay = Relay("http://reporter:port", httpx.AsyncClient(transport=transport))
+    running = asyncio.create_task(relay.run())
+    submitting = asyncio.create_task(relay.submit(b"{}"))
+
+    done, _ = await asyncio.wait([running, submitting], return_when=asyncio.FIRST_COMPLETED)
+    await cancel(running, submitting)
+
+    assert done == {submitting}
+    assert submitting.result().status == 503
+    assert b"InvalidURL" in submitting.result().body
