@@ -60,14 +60,16 @@ class Problems:
     def add(self, problem: InvalidInput) -> None:
         self._found.append(problem)
 
-    def check(self, function: Callable[..., _Value], *arguments: object) -> _Value | None:
-        """Return `function(*arguments)`. If it raises InvalidInput, record that and return None.
+    def check(
+        self, function: Callable[..., _Value], /, *arguments: object, **keywords: object
+    ) -> _Value | None:
+        """Return the call's result. If it raises InvalidInput, record that and return None.
         The call is skipped if any argument is None, because None is the result of a failed
         check."""
-        if any(argument is None for argument in arguments):
+        if any(argument is None for argument in (*arguments, *keywords.values())):
             return None
         try:
-            return function(*arguments)
+            return function(*arguments, **keywords)
         except InvalidInput as problem:
             self.add(problem)
             return None

@@ -13,6 +13,7 @@ import pytest
 
 from rackstream.dev.localnet.dev_accounts import HOLDERS
 from rackstream.dev.scenario import life, run_scenario
+from rackstream.dev.scenario.model_check import ModelDiffers
 from rackstream.dev.scenario.offered_cluster import (
     BUYER,
     LENDERS,
@@ -179,7 +180,7 @@ def test_run__sold_with_rent_paid_monthly__customers_are_owed_nothing(live):
 
 def test_run__a_debt_after_the_sale_that_is_not_the_models__is_reported(chain, live):
     chain.more_debt_once_sold = 1
-    with pytest.raises(life.ModelDiffers, match="at the end: debt of loan 1 is"):
+    with pytest.raises(ModelDiffers, match="at the end: debt of loan 1 is"):
         live(SOLD)
 
 

@@ -332,14 +332,14 @@ def _sale(
     check(_require_price, price_usd6, hard_cap, price_paid_usd6)
     return check(
         SaleTerms,
-        price_usd6,
-        check(_whole_shares, given, "softCap", hard_cap or 2**64),
-        hard_cap,
-        check(_moment, given, "closesAt"),
-        check(_moment, given, "deliverBy"),
-        check(ON_ORDER.read, given),
-        check(_account, given, "payee"),
-        check(_prospectus, given, folder),
+        price_usd6=price_usd6,
+        soft_cap=check(_whole_shares, given, "softCap", hard_cap or 2**64),
+        hard_cap=hard_cap,
+        closes_at=check(_moment, given, "closesAt"),
+        deliver_by=check(_moment, given, "deliverBy"),
+        on_order_bps=check(ON_ORDER.read, given),
+        payee=check(_account, given, "payee"),
+        prospectus=check(_prospectus, given, folder),
     )
 
 
@@ -362,16 +362,18 @@ def _charter(
     locks = tuple(check(_lock, given, f"lock{name}") for name in _CLASSES)
     return check(
         CharterTerms,
-        check(_account, given, "operator"),
-        check(_account, given, "transferAgent"),
-        check(_cap, given, MAX_TARIFF, spec.get("tariffUsd6PerKwh", 0)),
-        check(_cap, given, MAX_CONTRACTED_RATE, spec.get("contractedRateUsd6PerGpuHour", 0)),
-        check(ACCEPTANCE_TEST.read, given, DEFAULT_TEST_EPOCHS),
-        check(_holding, given, "minShares", maximum or 0),
-        maximum,
-        check(_max_holders, given),
-        None if None in locks else locks,
-        check(_countries, given),
+        operator=check(_account, given, "operator"),
+        transfer_agent=check(_account, given, "transferAgent"),
+        max_tariff=check(_cap, given, MAX_TARIFF, spec.get("tariffUsd6PerKwh", 0)),
+        max_contracted_rate=check(
+            _cap, given, MAX_CONTRACTED_RATE, spec.get("contractedRateUsd6PerGpuHour", 0)
+        ),
+        test_epochs=check(ACCEPTANCE_TEST.read, given, DEFAULT_TEST_EPOCHS),
+        min_holding=check(_holding, given, "minShares", maximum or 0),
+        max_holding=maximum,
+        max_holders=check(_max_holders, given),
+        locked_until=None if None in locks else locks,
+        excluded_countries=check(_countries, given),
     )
 
 
