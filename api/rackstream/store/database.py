@@ -9,8 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import Any, Final, LiteralString
+from typing import Any, Final, LiteralString, cast
 
+from psycopg import IsolationLevel
 from psycopg.errors import ReadOnlySqlTransaction
 from psycopg.rows import namedtuple_row
 from sqlalchemy import (
@@ -27,8 +28,9 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 from sqlalchemy.engine import ExceptionContext, Result
-from sqlalchemy.exc import InvalidatePoolError
+from sqlalchemy.exc import DisconnectionError, InvalidatePoolError
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
+from sqlalchemy.util import greenlet_spawn
 
 from rackstream.domain.signing.codec import address_bytes, to_address, to_hex
 from rackstream.errors import RackstreamError, StoreUnavailable
@@ -42,7 +44,7 @@ from rackstream.store.database_lock import (
     is_pooled,
     is_read_only,
 )
-from rackstream.store.driver import driver, fetch, unwrap
+from rackstream.store.driver import fetch, unwrap
 from rackstream.store.errors import (
     DatabaseDenied,
     DatabaseOfAnother,
@@ -124,10 +126,9 @@ class Database:
             pool_use_lifo=True,
             pool_timeout=POOL_TIMEOUT_SECONDS,
         )
+        event.listen(self._engine.sync_engine, "checkout", _require_default_mode)
         event.listen(self._engine.sync_engine, "checkout", self._require_alive)
         event.listen(self._engine.sync_engine, "handle_error", _reconnect_if_read_only)
-        # BEGIN and ROLLBACK would double the round trips of a query.
-        self._autocommitting = self._engine.execution_options(isolation_level="AUTOCOMMIT")
         self.lock = (SharedLock if is_shared else DatabaseLock)(self._connect, self._timeouts)
         self._pipe = CommitConnection(self._connect, self.lock.admit, self.lock.commit_key)
         self._ping: asyncio.Task[StoreUnavailable | None] | None = None
@@ -146,7 +147,9 @@ class Database:
     async def reading(self) -> AsyncIterator[AsyncConnection]:
         """Open a read connection. Each query sees the data committed before that query began."""
         with translated_errors():
-            async with self._autocommitting.connect() as connection:
+            async with self._engine.connect() as connection:
+                # BEGIN and ROLLBACK would double the round trips of a query.
+                await connection.execution_options(isolation_level="AUTOCOMMIT")
                 yield connection
 
     async def read(
@@ -161,13 +164,13 @@ class Database:
         with a `bindparam` for each value. It is compiled once and then sent directly to psycopg,
         because SQLAlchemy's overhead would take most of the time."""
         sql, constants = _compiled(query)
-        async with driver(self.reading()) as raw:
+        async with self._reading_directly() as raw:
             cursor = await raw.cursor(row_factory=namedtuple_row).execute(sql, constants | values)
             return await cursor.fetchall()
 
     async def fetch(self, query: LiteralString, **values: object) -> list[Any]:
         """Run a query with large binary results through psycopg, and return its rows as tuples."""
-        async with driver(self.reading()) as connection:
+        async with self._reading_directly() as connection:
             return await fetch(connection, query, values)
 
     @asynccontextmanager
@@ -288,6 +291,21 @@ class Database:
         await self.lock.release()
         await self._engine.dispose()
 
+    @asynccontextmanager
+    async def _reading_directly(self) -> AsyncIterator[WatchedConnection]:
+        """Like `reading`, but without SQLAlchemy's wrapper, which costs more than a short query."""
+        with translated_errors():
+            pooled = await self._engine.raw_connection()
+            connection = cast("WatchedConnection", pooled.driver_connection)
+            try:
+                await connection.set_autocommit(True)
+                yield connection
+                await connection.set_autocommit(False)
+            except BaseException:
+                await greenlet_spawn(pooled.invalidate)
+                raise
+            await greenlet_spawn(pooled.close)
+
     async def _ping_failure(self) -> StoreUnavailable | None:
         try:
             async with self.reading() as connection:
@@ -362,6 +380,14 @@ async def _require_rights(connection: AsyncConnection, revision: str | None) -> 
             raise DatabaseDenied(f"it must own table {table.relname} to migrate it")
         if not table.is_usable:
             raise DatabaseDenied(f"it may not read and write table {table.relname}")
+
+
+def _require_default_mode(connection: Any, *_: object) -> None:
+    """Replace a connection whose last user was cancelled while it changed the transaction mode. A
+    writer must never get a connection that commits each statement."""
+    raw = connection.driver_connection
+    if raw.autocommit or raw.isolation_level is IsolationLevel.REPEATABLE_READ:
+        raise DisconnectionError
 
 
 def _reconnect_if_read_only(context: ExceptionContext) -> None:

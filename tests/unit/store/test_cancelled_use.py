@@ -1,0 +1,34 @@
+"""A task is cancelled while it uses a pooled connection."""
+
+import asyncio
+
+import pytest
+from sqlalchemy import text
+
+from rackstream.store.driver import unwrap
+
+
+@pytest.mark.parametrize("kind", ["reading", "writing", "snapshot", "fetch"])
+async def test_connection__cancelled_at_any_step__returns_to_the_pool(database, monkeypatch, kind):
+    # As on a busy machine, psycopg yields to the event loop in every call.
+    monkeypatch.setattr("psycopg.waiting.MAX_BUSY_TIME", 0)
+
+    async def use():
+        if kind == "fetch":
+            await database.fetch("select 1")
+            return
+        async with getattr(database, kind)() as connection:
+            await connection.execute(text("select 1"))
+
+    for steps in range(25):
+        await use()
+        task = asyncio.create_task(use())
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        task.cancel()
+        await asyncio.wait([task])
+
+        assert database._engine.pool.checkedout() == 0, steps
+        async with database.writing() as connection:
+            assert not (await unwrap(connection)).autocommit, steps
+            assert await connection.get_isolation_level() == "READ COMMITTED", steps
