@@ -10,7 +10,7 @@ from itertools import accumulate
 from operator import itemgetter
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.domain.telemetry.samples import Sample
+from rackstream.domain.telemetry.samples import Sample, new_sample
 from rackstream.errors import InvalidInput
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.types import BPS, STILL_IN_SERVICE_MS, Address, ClusterId
@@ -82,14 +82,10 @@ class _Playback:
             last = bisect_right(self._at_ms, until_ms - passed_ms)
             for index in range(first, last):
                 busy = self._busy_bps[index]
-                yield Sample(
-                    gpu=self._gpu,
-                    at_ms=self._at_ms[index] + passed_ms,
-                    busy_bps=busy,
-                    billable_bps=busy if is_billable else 0,
-                    energy_mj=self._energy_mj[index] + passed_mj,
-                    xid=0,
-                )
+                at_ms = self._at_ms[index] + passed_ms
+                billable = busy if is_billable else 0
+                energy_mj = self._energy_mj[index] + passed_mj
+                yield new_sample((self._gpu, at_ms, busy, billable, energy_mj, 0))
 
 
 class Replay:

@@ -11,7 +11,9 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""Smaller arrays are hashed one message at a time, to avoid loading the JIT compiler."""
+"""Smaller arrays are not worth loading the JIT compiler for."""
+
+_MIN_ONCE_LOADED: Final = 16
 
 _RATE: Final = 17
 """The number of 64-bit words that Keccak-256 absorbs per permutation."""
@@ -29,13 +31,19 @@ def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
 def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
     """Hash each column as one message of little-endian 64-bit words. Returns hashes as columns."""
     size, count = words.shape
-    if count < MIN_VECTORISED or not _may_compile():
+    if not _should_vectorise(count):
         messages = np.ascontiguousarray(words.T).view(f"V{8 * size}").ravel().tolist()
         return np.frombuffer(b"".join(keccak256_each(messages)), "<u8").reshape(-1, 4).T
     digests = np.empty((4, count), "<u8")
     for at in range(0, count, _AT_ONCE):
         digests[:, at : at + _AT_ONCE] = _sponge(words[:, at : at + _AT_ONCE])
     return digests
+
+
+def _should_vectorise(count: int) -> bool:
+    is_compiler_loaded = _may_compile.cache_info().currsize > 0
+    minimum = _MIN_ONCE_LOADED if is_compiler_loaded else MIN_VECTORISED
+    return count >= minimum and _may_compile()
 
 
 @cache

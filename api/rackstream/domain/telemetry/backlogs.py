@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from binascii import unhexlify
-from collections.abc import Sequence
+from typing import Final
 
 import numpy as np
 
@@ -11,18 +11,24 @@ from rackstream.domain.telemetry.blocks import PACKED_SAMPLE
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.packed_batches import PackedSamples
 from rackstream.domain.telemetry.shard_close import samples_root
-from rackstream.types import BPS, GpuId
+from rackstream.types import BPS
+
+_SAMPLE_START: Final = b'{"gpu":"0x'
+_GPU_DIGITS: Final = 64
+_NOT_IN_NUMBERS: Final = bytes(set(range(256)) - set(b"0123456789:"))
 
 
-def pack_backlog(columns: Sequence[Sequence[bytes]]) -> PackedSamples | None:
-    """Pack samples, if they are valid and in order. `columns` has the digits of each field of
-    `Sample`. The caller has limited their lengths, so that times, energy and XIDs are in range."""
-    gpu_digits, *number_digits = columns
+def pack_backlog(listed: bytes) -> PackedSamples | None:
+    """Pack samples, if they are valid and in order. The caller has checked that `listed` is their
+    canonical JSON, with so few digits that times, energy and XIDs are in range."""
+    texts = listed.split(_SAMPLE_START)[1:]
+    gpu_digits = b"".join([text[:_GPU_DIGITS] for text in texts])
     # numpy compares byte strings, but not void values.
-    gpu = np.frombuffer(unhexlify(b"".join(gpu_digits)), "S32")
-    at_ms, busy_bps, billable_bps, energy_mj, xid = (
-        np.fromstring(b" ".join(digits), np.int64, sep=" ") for digits in number_digits
-    )
+    gpu = np.frombuffer(unhexlify(gpu_digits), "S32")
+    fields = b"".join([text[_GPU_DIGITS:] for text in texts])
+    digits = fields.translate(None, _NOT_IN_NUMBERS).removeprefix(b":")
+    numbers = np.fromstring(digits, np.int64, sep=":").reshape(len(texts), -1)
+    at_ms, busy_bps, billable_bps, energy_mj, xid = numbers.T
     is_next_gpu = gpu[:-1] < gpu[1:]
     is_next_time = (gpu[:-1] == gpu[1:]) & (at_ms[:-1] < at_ms[1:])
     if not (is_next_gpu | is_next_time).all():
@@ -37,9 +43,11 @@ def pack_backlog(columns: Sequence[Sequence[bytes]]) -> PackedSamples | None:
     samples["billable_bps"] = billable_bps
     samples["energy_mj"] = energy_mj
     samples["xid"] = xid
-    gpus: dict[int, list[GpuId]] = {}
-    for epoch, gpu_id in zip((at_ms // EPOCH_MS).tolist(), samples["gpu"].tolist(), strict=True):
-        gpus.setdefault(epoch, []).append(gpu_id)
+    epochs = at_ms // EPOCH_MS
+    by_epoch = np.argsort(epochs, kind="stable")
+    present, starts = np.unique(epochs[by_epoch], return_index=True)
+    groups = np.split(samples["gpu"][by_epoch], starts[1:])
+    gpus = {int(epoch): ids.tolist() for epoch, ids in zip(present, groups, strict=True)}
     return PackedSamples(
         sample_count=len(samples),
         first_at_ms=int(at_ms.min()),

@@ -89,8 +89,10 @@ def merge_regular(
     readings = rows_where(readings, is_regular.take(readings["gpu"]))
     is_merged = np.zeros(len(counts), bool)
     is_merged[readings["batch"]] = True
+    if not np.array_equal(~is_merged, is_other):
+        others = samples_of(~is_merged)
     return Merged(
-        _joined([readings, samples_of(~is_merged)]),
+        _joined([readings, others]),
         np.where(is_merged, 1, counts),
         np.where(is_regular, node_of, rows),
     )

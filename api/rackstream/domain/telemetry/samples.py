@@ -307,7 +307,7 @@ _SIGNED_ONLY = (
 
 _SAMPLE_FIELDS = itemgetter(*SampleJson.__annotations__)
 # This takes a third of the time of `Sample(…)`, whose constructor is written in Python.
-_new_sample = partial(tuple.__new__, Sample)
+new_sample = partial(tuple.__new__, Sample)
 
 
 def parse_batch(body: bytes) -> SignedBatch:
@@ -341,7 +341,7 @@ def parse_batch(body: bytes) -> SignedBatch:
             parse_uint(value["throughMs"], "throughMs"),
             _ENERGY_SOURCES[value["energySource"]],
             [
-                _new_sample((bytes.fromhex(gpu[2:]), int(at_ms), busy, billable, int(energy), xid))
+                new_sample((bytes.fromhex(gpu[2:]), int(at_ms), busy, billable, int(energy), xid))
                 for gpu, at_ms, busy, billable, energy, xid in map(_SAMPLE_FIELDS, value["samples"])
             ],
         ),

@@ -45,6 +45,8 @@ _SAMPLE: Final = re.compile(
     rb'(\{"gpu":"0x([0-9a-f]{64})","atMs":%b,"busyBps":%b,"billableBps":%b,"energyMj":%b,'
     rb'"xid":(0|[1-9][0-9]{0,3})\})' % (4 * (_NUMBER,))
 )
+# For long batches, where capturing the fields would take most of the time.
+_SAMPLE_AND_COMMA: Final = re.compile(_SAMPLE.pattern.replace(b"(", b"(?:") + b",")
 _SOURCES: Final = {source.label.encode(): source for source in EnergySource}
 
 Verified = PackedBatch | RackstreamError
@@ -108,21 +110,24 @@ def _canonical(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
 
 
 def _pack_samples(listed: bytes) -> PackedSamples | None:
-    # Each match has the sample's whole text, and then its six fields.
-    matches = _SAMPLE.findall(listed)
-    if len(matches) > MAX_BATCH_SAMPLES or b",".join([match[0] for match in matches]) != listed:
+    count = listed.count(b"{")
+    if count < MIN_SAMPLES_FOR_ARRAYS:
+        return _pack_reading(listed)
+    other_text = _SAMPLE_AND_COMMA.sub(b"", listed + b",")
+    if other_text or count > MAX_BATCH_SAMPLES:
         return None
-    if len(matches) < MIN_SAMPLES_FOR_ARRAYS:
-        return _pack_reading(matches)
 
     from rackstream.domain.telemetry.backlogs import pack_backlog
 
-    _, *columns = zip(*matches, strict=True)
-    return pack_backlog(columns)
+    return pack_backlog(listed)
 
 
-def _pack_reading(matches: Sequence[tuple[bytes, ...]]) -> PackedSamples | None:
+def _pack_reading(listed: bytes) -> PackedSamples | None:
     """Pack samples, if they are valid, in order, and share one time."""
+    # Each match has the sample's whole text, and then its six fields.
+    matches = _SAMPLE.findall(listed)
+    if b",".join([match[0] for match in matches]) != listed:
+        return None
     at_text = matches[0][2]
     at_ms = int(at_text)
     previous_gpu = b""
