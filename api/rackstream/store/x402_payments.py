@@ -334,9 +334,12 @@ class ExactPaymentStore:
                 )
                 .returning(exact_batches.c.id)
             )
-            for place, payment in enumerate(payments):
-                values = {"state": PaymentState.SETTLING, "batch_id": batch_id, "place": place}
-                await connection.execute(_UPDATE, _key(payment.authorization) | values)
+            in_batch = {"state": PaymentState.SETTLING, "batch_id": batch_id}
+            changes = [
+                _key(payment.authorization) | in_batch | {"place": place}
+                for place, payment in enumerate(payments)
+            ]
+            await connection.execute(_UPDATE, changes)
 
     async def open_batches(self) -> list[Batch]:
         """List the batches that have a pending transaction, oldest first."""

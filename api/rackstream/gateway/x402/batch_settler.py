@@ -85,7 +85,9 @@ class BatchSettler:
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
         self._is_sending = False
-        self._followed_hash = b""
+        self._followed: Block | None = None
+        # The numbers of the blocks with unconfirmed batches, on the chain up to `_followed`.
+        self._mined_at: dict[str, int] = {}
         # Batches that are mined and not yet confirmed: the hash of the block, and the included
         # payments.
         self._mined_in: dict[int, bytes] = {}
@@ -168,7 +170,7 @@ class BatchSettler:
         """Wait for a new block or a wake-up, while the open batches only await confirmations."""
         for _ in range(round(_IDLE_SECONDS / _POLL_SECONDS)):
             await self._pause(_POLL_SECONDS)
-            if self._wake.is_set() or (await self.client.block()).hash != self._followed_hash:
+            if self._wake.is_set() or await self.client.block() != self._followed:
                 return
 
     async def step(self) -> bool:
@@ -178,7 +180,7 @@ class BatchSettler:
         self._is_sending = await self._follow()
         while not self._is_sending and await self._form():
             self._is_sending = await self._follow()
-        return not await self.store.open_batches()
+        return not (self._is_sending or await self.store.open_batches())
 
     async def _follow(self) -> bool:
         """Advance the open batches. Returns whether one of them was sent and is not mined yet."""
@@ -186,9 +188,13 @@ class BatchSettler:
         if not batches:
             return False
         newest = await self.client.block()
-        self._followed_hash = newest.hash
+        if self._mined_at and not await self._extends_followed(newest):
+            self._mined_at.clear()
+        self._followed = newest
         confirmed = await self._confirmed_block(newest)
         for batch in batches:
+            if self._mined_at.get(batch.purpose, 0) > confirmed.number:
+                continue
             mined = await self._mined(batch)
             if mined is None:
                 is_closed = await self._close_if_unneeded(batch, confirmed)
@@ -199,11 +205,23 @@ class BatchSettler:
             elif mined.block_number <= confirmed.number:
                 await self._record_batch(batch, mined, confirmed)
                 self._forget(batch)
-            elif batch.state is BatchState.SETTLING:
-                await self._publish(batch, mined, newest)
+            else:
+                if batch.state is BatchState.SETTLING:
+                    await self._publish(batch, mined, newest)
+                if mined.block_number <= newest.number:
+                    self._mined_at[batch.purpose] = mined.block_number
         return False
 
+    async def _extends_followed(self, newest: Block) -> bool:
+        """Whether the chain has only grown since the last step. Then all mined batches are still in
+        their blocks, and need not be looked up until they are confirmed."""
+        followed = self._followed
+        if followed is None or newest.number <= followed.number:
+            return newest == followed
+        return await self.client.block(followed.number) == followed
+
     def _forget(self, batch: Batch) -> None:
+        self._mined_at.pop(batch.purpose, None)
         self._mined_in.pop(batch.id, None)
         self._included.pop(batch.id, None)
 
@@ -244,7 +262,6 @@ class BatchSettler:
             formed_at_ms=now,
             leaves=leaves,
         )
-        self._notify()
         return True
 
     async def _allocate(self, batch: Batch) -> None:
