@@ -389,13 +389,16 @@ def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[N
             signal.raise_signal(received[0])
 
 
-def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
+def run_stopped_by_signals(
+    main: Coroutine[None, None, Result],
+    new_loop: Callable[[], asyncio.AbstractEventLoop] = asyncio.new_event_loop,
+) -> Result:
     """Like `asyncio.run`, but a stop signal first cancels `main`, then raises KeyboardInterrupt.
 
     Raising at once could interrupt the event loop while it starts a thread. That half-started
     thread would keep the process from exiting.
     """
-    loop = asyncio.new_event_loop()
+    loop = new_loop()
     task = loop.create_task(main)
 
     def stop() -> None:

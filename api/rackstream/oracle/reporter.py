@@ -380,6 +380,7 @@ class Reporter:
         self.lease_statements = LeaseStatements(
             watch=self._watch,
             reader=leases,
+            indexer=self._report_indexer,
             reports=self._reports,
             queries=self.queries,
             evidence=self.evidence,
@@ -408,10 +409,14 @@ class Reporter:
     async def run(self) -> None:
         """Run until cancelled. Raises the same errors as `Runtime.run`."""
         poll = self._settings.poll_ms / 1_000
+        gather = poll / 2
+        if self._settings.uses_chain_clock:
+            # A simulated hour can pass within a second.
+            gather = min(gather, 0.05)
         loops: dict[str, Loop] = {
             "signers": self._check_signers,
             "watch": lambda: self._watch.run(self._settings.poll_seconds),
-            "agree": lambda: self._proposer.run(poll),
+            "agree": lambda: self._proposer.run(poll, gather),
             "close": self._preparation.close,
             "fold": self._preparation.fold,
             "archive": lambda: self._archivist.run(poll),

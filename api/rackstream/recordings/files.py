@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+import json
+from array import array
+from dataclasses import fields
 from pathlib import Path
+from typing import Final
 
 from rackstream.recordings import gpu_rows, request_trace
-from rackstream.recordings.gpu_trace import Trace, read_trace
+from rackstream.recordings.gpu_trace import Trace, TraceSeries, read_trace
 from rackstream.recordings.request_trace import LlmTrace, read_llm_trace
 from rackstream.recordings.synthetic import self_made_llm_trace
 from rackstream.tables.files import table_lines
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
+PARSED_SUFFIX: Final = ".parsed-trace"
+
 
 def load_trace(path: Path, layout: Layout = NO_LAYOUT) -> Trace:
     """Read a GPU trace from a table. Raises TableRefused with the row and the violated rule."""
+    if path.suffix == PARSED_SUFFIX:
+        return _load_parsed(path)
     return read_trace(table_lines(path, gpu_rows.COLUMNS, layout), path.name, layout)
 
 
@@ -25,3 +33,32 @@ def load_llm_trace(path: Path | None, layout: Layout = NO_LAYOUT) -> LlmTrace:
     if path is None:
         return self_made_llm_trace()
     return read_llm_trace(table_lines(path, request_trace.COLUMNS, layout), path.name, layout)
+
+
+def save_parsed(trace: Trace, folder: Path) -> Path:
+    """Write a temporary file that `load_trace` reads much faster than the table. It is meant for
+    this program's own subprocesses, so it is not validated again."""
+    content = {field.name: getattr(trace, field.name) for field in fields(trace)}
+    content["series"] = [
+        (gpu.identity, gpu.at_ms.tobytes().hex(), gpu.busy_bps.tobytes().hex(), gpu.interval_ms)
+        for gpu in trace.series
+    ]
+    path = folder / f"gpus{PARSED_SUFFIX}"
+    path.write_text(json.dumps(content), encoding="ascii")
+    return path
+
+
+def _load_parsed(path: Path) -> Trace:
+    content = json.loads(path.read_bytes())
+    series = tuple(
+        TraceSeries(
+            identity=identity,
+            at_ms=array("q", bytes.fromhex(at_ms)),
+            busy_bps=array("H", bytes.fromhex(busy_bps)),
+            interval_ms=interval_ms,
+        )
+        for identity, at_ms, busy_bps, interval_ms in content.pop("series")
+    )
+    left_out = tuple(content.pop("left_out"))
+    doubts = tuple(content.pop("doubts"))
+    return Trace(series=series, left_out=left_out, doubts=doubts, **content)

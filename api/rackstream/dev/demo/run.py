@@ -18,12 +18,13 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
 from pathlib import Path
 
 import httpx
+import uvloop
 from rich.console import Console
 from rich.markup import escape
 
@@ -70,7 +71,7 @@ from rackstream.kit.processes import (
     free_ports,
     run_stopped_by_signals,
 )
-from rackstream.recordings.files import load_llm_trace
+from rackstream.recordings.files import load_llm_trace, save_parsed
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import EPOCH_SECONDS
@@ -78,7 +79,9 @@ from rackstream.types import EPOCH_SECONDS
 SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
-SERVICE_POLL_MS = 50
+SERVICE_POLL_MS = 80
+REPORTER_POLL_MS = 1_000
+"""Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
 COLLECT_SECONDS = 0.25
 
 
@@ -197,17 +200,19 @@ class _Run:
             reporter_ports=free_ports(len(dev_accounts.REPORTERS)),
             database_url=postgres.url,
             poll_ms=SERVICE_POLL_MS,
+            reporter_poll_ms=REPORTER_POLL_MS,
         )
-        # This process only waits while the services start.
+        # This process mostly waits while the services start, and in the first hour.
         with ThreadPoolExecutor(1) as meanwhile:
             expected = meanwhile.submit(
                 expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
             )
             meanwhile.submit(import_module, "matplotlib.figure")
             self._start_services(stack, opened)
-        # These objects live until the end, so the garbage collector can skip them.
-        gc.freeze()
-        scenario, end, way = run_stopped_by_signals(self._perform(stack, opened))
+            # These objects live until the end, so the garbage collector can skip them.
+            gc.freeze()
+            performance = self._perform(stack, opened)
+            scenario, end, way = run_stopped_by_signals(performance, uvloop.new_event_loop)
         return DemoResult(
             scenario=scenario,
             trace=trace,
@@ -251,6 +256,9 @@ class _Run:
     def _start_services(self, stack: ServiceProcesses, opened: LocalCluster) -> None:
         display = self._display
         telemetry = self._recording.telemetry(opened)
+        if telemetry.trace is not None:
+            parsed = save_parsed(self._recording.trace, self._workspace.state)
+            telemetry = replace(telemetry, trace=parsed)
         task = display.task("starting the services", 3)
         with stack.starting_gateway(self._gateway, None):
             stack.start_reporters()

@@ -18,7 +18,7 @@ For each epoch of the trace:
 
 The chain's node can die at any time and restart from its newest checkpoint. Reports and x402
 payments (valid for a minute) have deadlines, so they are saved in a checkpoint before the clock
-moves on. Extra blocks after each report make collections final for the gateway.
+moves on. Extra blocks after each hour make collections final for the gateway.
 
 After the last epoch the scenario waits until everything is on chain. Then the services stop, and
 two days pass in which the stream runs out and all holders and lenders claim.
@@ -50,6 +50,7 @@ from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
+from rackstream.features.leases.reader.statements import AgreedStatement
 from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * 86_400
@@ -59,8 +60,8 @@ RUN_OUT_STEP_SECONDS = 4 * 3_600
 CONFIRMATIONS = 32
 """The number of blocks after which the gateway treats a collection as final. The demo mines fewer
 blocks than this between two checkpoints, so a crash cannot undo a final collection."""
-_BLOCKS_ON_TOP = 20
-"""The number of empty blocks mined after each report, to make the gateway's collections final."""
+_BLOCKS_ON_TOP = 6
+"""The number of empty blocks mined after each hour, to make the gateway's collections final."""
 _PAYMENTS_A_CHECKPOINT = 10
 """The number of x402 payments between two checkpoints. It bounds the blocks mined in between: each
 payment takes up to two transactions."""
@@ -171,20 +172,26 @@ class DemoScenario:
 
     async def replay(self) -> None:
         """Replay all epochs. Raises ScenarioFailure if one does not become final in time."""
-        purchases = self.customers.assign(self.plan.hours[0])
-        await self._sell_by_x402(purchases)
-        await self._sell_by_voucher(purchases)
+        by_x402, by_voucher = self._purchases(0)
+        async with _meanwhile(self.customers.buy(by_voucher)):
+            await self._sell_by_x402(by_x402)
         for number, epoch in enumerate(self.epochs):
             await self._perform_until(epoch_end(Epoch(epoch)))
             await self._kept(partial(self.chain.move_to, epoch_end(Epoch(epoch)) + 1))
-            following = self.plan.hours[number + 1] if epoch != self.epochs[-1] else ()
-            purchases = self.customers.assign(following)
-            # Each step that mostly waits runs beside one that mostly computes.
-            async with _meanwhile(self._sell_by_x402(purchases)) as selling:
+            by_x402, by_voucher = self._purchases(number + 1)
+            # Sales by voucher fill the two pauses: while the agents wake up, and during `_pay_for`.
+            early = len(by_voucher) // 3
+            async with (
+                _meanwhile(self.customers.buy(by_voucher[:early])),
+                _meanwhile(self._sell_by_x402(by_x402)) as selling,
+            ):
                 await self._kept(partial(self._until_final, epoch, selling))
-            async with _meanwhile(self._sell_by_voucher(purchases)):
-                await self._pay_for(epoch)
-            await self.chain.checkpoint()
+                async with _meanwhile(self.customers.buy(by_voucher[early:])):
+                    statements = await self.market.statements(epoch) if self.market else []
+                    # Sales by x402 save checkpoints, during which this task must send nothing.
+                    await selling
+                    await self._pay_for(epoch, statements)
+            await self.chain.checkpoint(_BLOCKS_ON_TOP)
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
         )
@@ -219,10 +226,8 @@ class DemoScenario:
             return [holder.address, self.share_loan.wallet]
         return [holder.address]
 
-    async def _pay_for(self, epoch: int) -> None:
+    async def _pay_for(self, epoch: int, statements: Sequence[AgreedStatement]) -> None:
         """Carry out steps 4 to 8 for a final epoch."""
-        statements = await self.market.statements(epoch) if self.market else []
-        await self._confirm()
         if epoch == self.epochs[-1]:
             await self._until_collected()
         if self.market is None:
@@ -237,15 +242,20 @@ class DemoScenario:
                 await self.share_loan.borrow()
         await self._look(epoch)
 
+    def _purchases(self, hour: int) -> tuple[list[Purchase], list[Purchase]]:
+        """Split an hour's requests into those paid by x402 and those paid by voucher."""
+        requests = self.plan.hours[hour] if hour < len(self.epochs) else ()
+        purchases = self.customers.assign(requests)
+        by_x402 = [purchase for purchase in purchases if purchase.is_x402]
+        by_voucher = [purchase for purchase in purchases if not purchase.is_x402]
+        return by_x402, by_voucher
+
     async def _sell_by_x402(self, purchases: Sequence[Purchase]) -> None:
         await self.customers.wait_for_gateway_clock()
-        chosen = [purchase for purchase in purchases if purchase.is_x402]
-        for at in range(0, len(chosen), _PAYMENTS_A_CHECKPOINT):
-            await self.customers.buy(chosen[at : at + _PAYMENTS_A_CHECKPOINT])
+        for at in range(0, len(purchases), _PAYMENTS_A_CHECKPOINT):
+            self.customers.taken.clear()
+            await self.customers.buy(purchases[at : at + _PAYMENTS_A_CHECKPOINT])
             await self._kept(self._until_settled)
-
-    async def _sell_by_voucher(self, purchases: Sequence[Purchase]) -> None:
-        await self.customers.buy(purchase for purchase in purchases if not purchase.is_x402)
 
     async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
         """Run the callback `reach`, then save a checkpoint. If the node restarted meanwhile, the
@@ -257,10 +267,10 @@ class DemoScenario:
             if self.chain.node.generation == generation:
                 return
 
-    async def _confirm(self, blocks: int = _BLOCKS_ON_TOP) -> None:
+    async def _confirm(self) -> None:
         """Save a checkpoint, mine empty blocks to confirm transactions, and save another
         checkpoint."""
-        await self.chain.checkpoint(blocks)
+        await self.chain.checkpoint(CONFIRMATIONS)
         await self.chain.checkpoint()
 
     # -- acts -------------------------------------------------------------------------------------
@@ -353,7 +363,7 @@ class DemoScenario:
             before = sent
             sent = await self.chain.retry(self._gateway_nonce)
             if sent != before:
-                await self._confirm(CONFIRMATIONS)
+                await self._confirm()
             self.charged = await self.customers.charged()
             waiting = await self.chain.retry(
                 lambda: self.stablecoin.balance_of(self.opened.settler)

@@ -32,7 +32,7 @@ class _Entry:
 class JournaledAnvil(Anvil):
     """An Anvil that keeps new checkpoints in memory, so its file `state` is usually outdated."""
 
-    options = ("--prune-history", str(_KEPT_STATES))
+    options = ("--prune-history", str(_KEPT_STATES), "--disable-console-log")
 
     _saved_number: int | None = None
 

@@ -42,10 +42,6 @@ HOST = "127.0.0.1"
 
 _READY_PATIENCE_SECONDS = 90.0
 
-_MIN_REPORTER_POLL_MS = 120
-"""Several reporters poll the chain at most this often, in ms. Batches and proposals are not
-delayed by this limit, because their arrival triggers an immediate read."""
-
 
 @dataclass(frozen=True)
 class Telemetry:
@@ -165,6 +161,7 @@ class ServiceProcesses:
         reporter_ports: Sequence[int],
         database_url: Callable[[str], str],
         poll_ms: int,
+        reporter_poll_ms: int | None = None,
     ) -> None:
         """`database_url` returns the URL of a database by its name."""
         self.reporters = tuple(
@@ -178,6 +175,7 @@ class ServiceProcesses:
         self._logs = workspace.logs
         self._database_url = database_url
         self._poll_ms = poll_ms
+        self._reporter_poll_ms = reporter_poll_ms or poll_ms
         self._programs: list[Program] = []
         (self._admissions_port,) = free_ports(1)
         self.admissions_url = f"http://{HOST}:{self._admissions_port}"
@@ -290,7 +288,7 @@ class ServiceProcesses:
             "PEERS": peers,
             "PEER_TIMEOUT_S": "120",
             "TRANSMITTER_KEY": "0x" + endpoint.transmitter.key.hex(),
-            "POLL_MS": str(max(self._poll_ms, _MIN_REPORTER_POLL_MS) if peers else self._poll_ms),
+            "POLL_MS": str(self._reporter_poll_ms),
             "LOG_LEVEL": "info",
         }
         # /livez is enough: after a restart the reporter itself waits for chain and database.

@@ -20,7 +20,7 @@ from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.scenario.holder_vote import ACT_DAY, HolderVote, VehicleCall
-from rackstream.dev.scenario.model_check import ModelCheck, ModelDiffers
+from rackstream.dev.scenario.model_check import ModelCheck
 from rackstream.dev.scenario.offered_cluster import (
     ANYONE,
     BUYER,
@@ -66,7 +66,7 @@ from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.features.offerings.contract import Office
 
-__all__ = ["Life", "ModelDiffers", "OnDay"]
+__all__ = ["Life", "OnDay"]
 
 OnDay = Callable[[int], None]
 """A callback that runs after each day. It receives the month; month 0 is the acceptance test."""

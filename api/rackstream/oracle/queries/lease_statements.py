@@ -28,6 +28,7 @@ from rackstream.errors import ChainError, NotFound, Unavailable
 from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.oracle.errors import NothingToState
 from rackstream.oracle.onchain.chain_watch import ChainWatch
+from rackstream.oracle.queries.report_indexer import ReportIndexer
 from rackstream.oracle.queries.reports import ReportQueries
 from rackstream.oracle.samples.evidence import EvidenceOf
 from rackstream.service.transactions.signers import SigningAccount
@@ -48,6 +49,7 @@ class LeaseStatements:
 
     watch: ChainWatch
     reader: LeaseReader
+    indexer: ReportIndexer
     reports: ReportStore
     queries: ReportQueries
     evidence: EvidenceOf
@@ -74,6 +76,7 @@ class LeaseStatements:
                 " adds the contract; then restart the reporter with the new record",
                 value=lease_id,
             )
+        await self.indexer.catch_up(until_epoch)
         book, now = await self._book()
         lease = book.lease(lease_id)
         first = lease.settled_until_epoch

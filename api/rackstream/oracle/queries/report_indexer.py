@@ -86,6 +86,7 @@ class ReportIndexer:
     def __post_init__(self) -> None:
         self._wake = asyncio.Event()
         self._indexed: ChainSnapshot | None = None
+        self._indexing = asyncio.Lock()
         self._retry_at = 0.0
         self._may_be_incomplete = True
         # Maps the stored position to the last block that was read after it without finding events.
@@ -107,11 +108,24 @@ class ReportIndexer:
 
     async def run_once(self) -> None:
         """Index new blocks. Then fetch the missing batches of reports that were indexed before."""
-        snapshot = self.watch.current()
-        if snapshot is not self._indexed:
-            await self._index(snapshot)
-            self._indexed = snapshot
+        await self._index_new_blocks()
         await self._complete_proposals()
+
+    async def catch_up(self, until_epoch: int) -> None:
+        """On a local chain, look for the reports before `until_epoch` now, not at the next poll.
+        On a public chain this does nothing, so that strangers cannot cause requests to the node."""
+        if self.watch.client.has_regular_blocks:
+            return
+        if until_epoch - 1 in self.watch.snapshot.next_epochs.values():
+            await self.watch.refresh()
+        await self._index_new_blocks()
+
+    async def _index_new_blocks(self) -> None:
+        async with self._indexing:
+            snapshot = self.watch.current()
+            if snapshot is not self._indexed:
+                await self._index(snapshot)
+                self._indexed = snapshot
 
     async def _index(self, snapshot: ChainSnapshot) -> None:
         target = snapshot.block.number - await depth_of(self.watch.client, self.confirmations)

@@ -110,7 +110,7 @@ class Proposer:
     def wake(self) -> None:
         self._wake.set()
 
-    async def run(self, poll_seconds: float) -> None:
+    async def run(self, poll_seconds: float, gather_seconds: float) -> None:
         while True:
             self._wake.clear()
             has_failed = False
@@ -123,7 +123,7 @@ class Proposer:
                 await asyncio.sleep(_RETRY_SECONDS)
             else:
                 # Batches arrive in bursts: run once for all of them.
-                await asyncio.sleep(poll_seconds / 2)
+                await asyncio.sleep(gather_seconds)
                 with suppress(TimeoutError):
                     await asyncio.wait_for(self._wake.wait(), timeout=max(poll_seconds, 1.0))
 

@@ -146,6 +146,7 @@ class InferenceCustomers:
         return [Purchase(number, request) for number, request in enumerate(requests, first)]
 
     async def ask(self, requests: Sequence[LlmRequest]) -> None:
+        self.taken.clear()
         await self.buy(self.assign(requests))
 
     async def buy(self, purchases: Iterable[Purchase]) -> None:
@@ -154,7 +155,6 @@ class InferenceCustomers:
         Raises:
             ProcessFailure: A request was not answered in time, or was rejected.
         """
-        self._exact.taken.clear()
         buying = [asyncio.create_task(self._buy(purchase)) for purchase in purchases]
         try:
             await asyncio.gather(*buying)
@@ -211,8 +211,8 @@ class InferenceCustomers:
             await asyncio.sleep(0.2)
 
     @property
-    def taken(self) -> Sequence[Authorization]:
-        """The x402 payments for the requests answered during the latest call of `buy`."""
+    def taken(self) -> list[Authorization]:
+        """The x402 payments of the requests that were answered since this list was cleared."""
         return self._exact.taken
 
     async def charged(self) -> Charged:
