@@ -173,27 +173,30 @@ def _require_applied(config: Config) -> None:
 def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool) -> None:
     """Start all services but the agent."""
     urls = programs.urls_of(config)
-    local = programs.embedded(config)
+    postgres_users = programs.embedded(config)
+    # A running agent already holds its port.
     starting = urls.keys() - {"agent"} if has_agent else urls.keys()
     for name in starting:
         _require_free_port(config, name)
     postgres = programs.postgres_of(config)
-    if local:
+    if postgres_users:
         supervisor.start(postgres)
     for name in config.services.keys() - {"web"}:
         account = address_in(keystore_of(config.keys, name))
         # Vouchers and samples are bound to their key.
-        if name in local:
-            old = postgres.hand_over(name, account, keeps_rows=name != "gateway")
-            if old:
+        if name in postgres_users:
+            keeps_rows = name != "gateway"
+            old_database = postgres.hand_over(name, account, keeps_rows=keeps_rows)
+            if old_database:
                 say(
-                    f"The gateway has a new key. The old one's receipts stay in the database {old}."
+                    "The gateway has a new key."
+                    f" The old one's receipts stay in the database {old_database}."
                 )
         _claim_folder(config.data / name, account)
     services = []
     for name in config.services:
         if name != "agent":
-            database_url = postgres.url(name) if name in local else None
+            database_url = postgres.url(name) if name in postgres_users else None
             services.append(programs.program_of(config, name, database_url))
     supervisor.start_together(services)
     for name in config.services:

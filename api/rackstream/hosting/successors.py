@@ -65,7 +65,8 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
         return []
     domain = reporter_registry_domain(config.chain_id, registry.address)
     proof = signer.sign(possession_message(domain, owner, key).typed_data())
-    if (await read_operator(platform, owner)).key is not None:
+    operator = await read_operator(platform, owner)
+    if operator.key is not None:
         plan = await reporters.change_key(platform, owner, key, proof)
         await run.send(replace(plan, note=None))
     elif is_own or config.listed is None:
@@ -97,14 +98,19 @@ async def _pending_key_steps(run: Run, config: Config, key: str) -> list[str]:
     """Say when a reporter's key becomes active, or how to get it into a set."""
     platform = run.platform
     owner = run.address
-    at = (await read_operator(platform, owner)).next_key_at
-    if not at:
-        at = (await read_set(platform)).scheduled_at
-    if at is None and config.listed is None:
-        return [f"Send the founder your address, {owner}.", *await reporter_set_steps(platform)]
-    if at is None:
+    operator = await read_operator(platform, owner)
+    active_at = operator.next_key_at
+    if not active_at:
+        reporter_set = await read_set(platform)
+        active_at = reporter_set.scheduled_at
+    if active_at is not None:
+        when = utc(active_at)
+        return [f"The reporter's key {key} counts from {when} on. `serve` then switches to it."]
+    has_gpus = config.listed is not None
+    if has_gpus:
         return [f"The reporter's key {key} is in no set: `rackstream reporter set schedule`"]
-    return [f"The reporter's key {key} counts from {utc(at)} on. `serve` then switches to it."]
+    founder_steps = await reporter_set_steps(platform)
+    return [f"Send the founder your address, {owner}.", *founder_steps]
 
 
 async def become_issuer(run: Run, cluster_id: int) -> list[str]:
@@ -153,7 +159,8 @@ async def find_due(config: Config, platform: Platform) -> list[str]:
     keystore = keystore_of(config.keys, f"agent{NEXT}")
     if keystore.exists():
         gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
-        epoch = epoch_at((await client.block()).time)
+        block = await client.block()
+        epoch = epoch_at(block.time)
         spec, _ = await platform.registry.spec_at(gpus.cluster_id, epoch)
         is_in_force = spec.gpu_set_root == gpus.root
         if is_in_force and address_in(keystore) in {gpu.agent for gpu in gpus}:

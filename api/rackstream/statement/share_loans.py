@@ -69,32 +69,43 @@ class ShareLoanPayments(EventReader):
     async def read_lender(self, lender: Address) -> list[Payout] | None:
         """Return the interest and principal that a lender received; None if the lender never
         lent."""
-        me = address_word(lender)
+        lender_topic = address_word(lender)
         span = (self._start, self._to)
-        own = await self._events(
-            self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me
+        # The lender is the third topic. Any cluster and any borrower match.
+        topics = (None, None, lender_topic)
+        loan_events = await self._events(
+            self._loans, ("Borrowed", "Assigned", "Repaid"), *span, *topics
         )
-        for loan in {ShareLoanId(log.fields["clusterId"], log.fields["borrower"]) for log in own}:
+        loans = {
+            ShareLoanId(event.fields["clusterId"], event.fields["borrower"])
+            for event in loan_events
+        }
+        for loan in loans:
+            # Called only for its check that no event is missing.
             await self._events_of(loan)
-        late = await self._events(self._loans, ("PaymentDeferred", "OwedPaid"), *span, me)
-        deferrals = {event.position for event in late if event.name == "PaymentDeferred"}
+        deferral_events = await self._events(
+            self._loans, ("PaymentDeferred", "OwedPaid"), *span, lender_topic
+        )
+        deferrals = {event.position for event in deferral_events if event.name == "PaymentDeferred"}
         payouts = list[Payout]()
         waiting = list[DecodedEvent]()
-        for event in sorted(own + late, key=lambda event: event.position):
+        for event in sorted(loan_events + deferral_events, key=lambda event: event.position):
             block, index = event.position
+            # PaymentDeferred directly follows the repayment that it defers.
+            is_deferred = (block, index + 1) in deferrals
             if event.name == "OwedPaid":
                 for repayment in waiting:
-                    payouts += await self._received(repayment, event)
+                    payouts += await self._received(repayment, paid_by=event)
                 waiting.clear()
-            elif event.name == "Repaid" and (block, index + 1) in deferrals:
+            elif event.name == "Repaid" and is_deferred:
                 waiting.append(event)
             elif event.name == "Repaid" and not _is_forgiven(event):
-                payouts += await self._received(event, event)
+                payouts += await self._received(event, paid_by=event)
         computed = sum(event.fields[part] for event in waiting for part in _PARTS.values())
         reported = await self._loans.read("owedUsd6", lender, block=self._to)
         if computed != reported:
             raise MissingEvents(f"lender {lender}", "deferred payments", computed, reported)
-        return payouts if own else None
+        return payouts if loan_events else None
 
     async def _events_of(self, loan: ShareLoanId) -> list[DecodedEvent]:
         """Return a loan's events. Raises MissingEvents if they do not add up to its principal."""
@@ -108,7 +119,8 @@ class ShareLoanPayments(EventReader):
         )
         computed = sum(event.fields["amountUsd6"] for event in events if event.name == "Borrowed")
         computed -= sum(event.fields[_PRINCIPAL] for event in events if event.name == "Repaid")
-        reported = (await self._loans.loan_of(loan, block=self._to)).principal_usd6
+        state = await self._loans.loan_of(loan, block=self._to)
+        reported = state.principal_usd6
         if computed != reported:
             subject = f"the loan of {loan.borrower} in cluster {loan.cluster_id}"
             raise MissingEvents(subject, "principal", computed, reported)
@@ -117,11 +129,10 @@ class ShareLoanPayments(EventReader):
     async def _received(self, repaid: DecodedEvent, paid_by: DecodedEvent) -> list[Payout]:
         fields = repaid.fields
         share = await self._share(fields["clusterId"])
-        return [
-            row
-            for kind, part in _PARTS.items()
-            for row in await self._row(paid_by, share, kind, fields[part], fields["lender"])
-        ]
+        payouts = list[Payout]()
+        for kind, part in _PARTS.items():
+            payouts += await self._row(paid_by, share, kind, fields[part], fields["lender"])
+        return payouts
 
     async def _row(
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
@@ -143,7 +154,8 @@ class ShareLoanPayments(EventReader):
 
     async def _share(self, cluster_id: ClusterId) -> Share:
         if cluster_id not in self._shares:
-            address = (await self._registry.cluster(cluster_id, block=self._to)).share
+            cluster = await self._registry.cluster(cluster_id, block=self._to)
+            address = cluster.share
             assert address is not None, "a loan is against a share"
             symbol = await ClusterShare(self._client, address).symbol()
             self._shares[cluster_id] = Share(cluster_id, symbol, address)

@@ -85,7 +85,8 @@ async def offerings_page(request: Request, before: str = "") -> Response:
     last = parse_id(before) if before else reading.cluster_count + 1
     cache = site.get(OfferingCache)
     offered = [cluster_id for cluster_id in await cache.offered(reading) if cluster_id < last]
-    shown = offered[: -OFFERINGS_A_PAGE - 1 : -1]
+    newest_first = offered[::-1]
+    shown = newest_first[:OFFERINGS_A_PAGE]
     found = await cache.offerings(reading, shown)
     offerings = [
         OfferingPage(offering, await cluster_page(reading, offering.cluster_id), reading.block.time)
@@ -135,12 +136,16 @@ async def get_document(request: Request, cluster_id: str, digest: str) -> Respon
     number = parse_id(cluster_id)
     reading = await site.get(ChainReader).latest()
     offering = await site.get(OfferingCache).offering(reading, number)
-    prospectus, documents = await _documents(site, await reading.cluster(number), offering)
-    found = await site.get(OutlookReader).find(reading, reading.known(number))
-    files = (prospectus, found.forecast if found else None, *documents)
-    file = next((doc for doc in files if doc and doc.sha256.hex() == digest), None)
-    content = None if file is None else await asyncio.to_thread(file.read)
-    if file is None or content is None:
+    cluster = await reading.cluster(number)
+    prospectus, documents = await _documents(site, cluster, offering)
+    outlook = await site.get(OutlookReader).find(reading, reading.known(number))
+    forecast = outlook.forecast if outlook else None
+    files = [doc for doc in (prospectus, forecast, *documents) if doc]
+    file = next((doc for doc in files if doc.sha256.hex() == digest), None)
+    if file is None:
+        raise HTTPException(HTTPStatus.NOT_FOUND)
+    content = await asyncio.to_thread(file.read)
+    if content is None:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(file.name)}"}
     return Response(content, headers=headers, media_type="application/octet-stream")
@@ -152,7 +157,6 @@ async def _documents(
     """Find the cluster's prospectus and its other documents among the server's files."""
     folder = site.get(DocumentFolder)
     digest = offering.terms.prospectus if offering else None
-    return (
-        await folder.prospectus(cluster.id, digest) if digest else None,
-        await folder.registered(cluster.id, cluster.spec.documents_root, digest),
-    )
+    prospectus = await folder.prospectus(cluster.id, digest) if digest else None
+    others = await folder.registered(cluster.id, cluster.spec.documents_root, digest)
+    return prospectus, others

@@ -69,16 +69,13 @@ class Sequences:
         if sequence <= self.forgotten:
             return
         runs: list[Run] = []
-        for run in sorted([*self.runs, Run(sequence, through_ms, sequence, through_ms)]):
+        new = Run(first=sequence, first_through_ms=through_ms, last=sequence, through_ms=through_ms)
+        for run in sorted([*self.runs, new]):
             if runs and run.first <= runs[-1].last + 1:
-                first, first_through_ms, last, reached_ms = runs.pop()
-                runs.append(
-                    Run(
-                        first,
-                        first_through_ms,
-                        max(last, run.last),
-                        max(reached_ms, run.through_ms),
-                    )
+                previous = runs[-1]
+                runs[-1] = previous._replace(
+                    last=max(previous.last, run.last),
+                    through_ms=max(previous.through_ms, run.through_ms),
                 )
             else:
                 runs.append(run)
@@ -92,8 +89,8 @@ class Sequences:
         Batches can arrive out of order, so a batch's `throughMs` counts only once all earlier
         batches have arrived. Do not call this before a batch is stored.
         """
-        reached = next(
-            (run for run, later in pairwise(self.runs) if later.first_through_ms >= from_ms),
-            self.runs[-1],
-        )
-        return Progress(reached.last, reached.through_ms)
+        for before_gap, after_gap in pairwise(self.runs):
+            if after_gap.first_through_ms >= from_ms:
+                return Progress(before_gap.last, before_gap.through_ms)
+        newest = self.runs[-1]
+        return Progress(newest.last, newest.through_ms)

@@ -113,7 +113,8 @@ def warn_outage(
 ) -> Iterator[Notice]:
     """Yield a notice if the GPUs were down in the newest reported hours."""
     newest_first = sorted(measured, reverse=True)
-    if down := list(takewhile(lambda epoch: is_down(measured[epoch]), newest_first)):
+    down = list(takewhile(lambda epoch: is_down(measured[epoch]), newest_first))
+    if down:
         available = sum(measured[epoch].available_gpu_seconds for epoch in down)
         contracted = sum(measured[epoch].contracted_gpu_seconds for epoch in down)
         since = epoch_start(down[-1])
@@ -145,13 +146,15 @@ def _end(cluster: ClusterReading) -> int | None:
 
 def warn_scheduled_spec(cluster: ClusterReading, spec: ClusterSpec, at: int) -> Iterator[Notice]:
     """Yield a notice if the specification that starts at Unix time `at` raises costs."""
-    rises = [
-        f"{name} rises from {written(before)} to {written(after)}"
-        for field, (name, written) in _COSTS.items()
-        if (before := getattr(cluster.spec, field)) < (after := getattr(spec, field))
-    ]
+    rises = []
+    for field, (label, format_value) in _COSTS.items():
+        before = getattr(cluster.spec, field)
+        after = getattr(spec, field)
+        if before < after:
+            rises.append(f"{label} rises from {format_value(before)} to {format_value(after)}")
     if rises:
-        text = f"On {utc(at)}, {', and '.join(rises)}, which is paid before holders."
+        changes = ", and ".join(rises)
+        text = f"On {utc(at)}, {changes}, which is paid before holders."
         action = _see(cluster.id, "Sell before then, if you disagree", "/market", "trade list")
         yield Notice(Kind.COST_RISE, WARNING, cluster.id, text, action, deadline=at, key=at)
 
@@ -193,9 +196,11 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
     action = _see(cluster_id, "See the loans", "/loans", "loan view")
     for rank, loan in enumerate(reading.loans, start=1):
         terms = loan.state.terms
-        since = (now - loan.late_seconds) // EPOCH_SECONDS * EPOCH_SECONDS
+        late_from = now - loan.late_seconds
+        since = late_from // EPOCH_SECONDS * EPOCH_SECONDS
         # `since` moves with each payment, so the id uses its period, which changes less often.
-        key = f"{rank}-{(now - loan.late_seconds - loan.state.starts_at) // PERIOD_SECONDS}"
+        period = (late_from - loan.state.starts_at) // PERIOD_SECONDS
+        key = f"{rank}-{period}"
         ends = since + terms.grace_seconds
         if loan.is_in_default:
             usd6 = cure_usd6(loan, now)
@@ -270,7 +275,8 @@ def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
     for due in votes.due_objections(now):
         key = due.call.id.hex()[:16]
         deadline = due.lapses_at or due.call.ready_at
-        page = f"/votes#{'objection' if due.lapses_at else 'call'}{key}"
+        anchor = "objection" if due.lapses_at else "call"
+        page = f"/votes#{anchor}{key}"
         text = describe_objection(due)
         action = _see(cluster_id, "Object", page, "vote list")
         yield Notice(Kind.OBJECTION, ALERT, cluster_id, text, action, deadline=deadline, key=key)

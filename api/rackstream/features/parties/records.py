@@ -89,27 +89,33 @@ class RecordReader:
     ) -> Record:
         block = reading.block
         history, distributions = await self._followed(cluster_id)
-        (measured, payments), distributed, cluster = await asyncio.gather(
-            history.until(block, RevenueAuditor(self._platform, cluster_id, True)),
+        auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=True)
+        audited, distributed, cluster = await asyncio.gather(
+            history.until(block, auditor),
             distributions.until(block.number),
             reading.cluster(cluster_id),
         )
+        measured, payments = audited
         hours = [hour for epoch, hour in measured.items() if _has_epoch(terms, epoch)]
         paid = [payment for payment in payments if _has_epoch(terms, payment.epoch)]
         unrelated = await self._unrelated(paid, cluster_id, block.number)
         reported_usd6 = _sum([payment for payment in unrelated if payment.source is Source.OUTSIDE])
         last_epoch = cluster.registered.last_epoch or epoch_at(block.time)
+        # A term that ended after the cluster's last hour is not a dismissal.
+        dismissed = [term for term in terms if term.has_ended and term.epochs[-1] <= last_epoch]
+        payouts = _during(terms, distributed)
+        has_defaulted = await self._has_defaulted(reading, cluster_id, terms)
         return Record(
             clusters=1,
             hours=len(hours),
             contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours),
             available_gpu_seconds=sum(hour.available_gpu_seconds for hour in hours),
-            holders_usd6=sum(event.fields["holdersUsd6"] for event in _during(terms, distributed)),
+            holders_usd6=sum(event.fields["holdersUsd6"] for event in payouts),
             customers_usd6=_sum(unrelated) - reported_usd6,
             related_usd6=_sum(paid) - _sum(unrelated),
             reported_usd6=reported_usd6,
-            defaults=await self._has_defaulted(reading, cluster_id, terms),
-            dismissals=sum(term.has_ended and term.epochs[-1] <= last_epoch for term in terms),
+            defaults=has_defaulted,
+            dismissals=len(dismissed),
         )
 
     async def _unrelated(
@@ -121,7 +127,8 @@ class RecordReader:
             history.grants.until(at),
             self._shared.payers.issuer(cluster_id, at),
         )
-        officers = {event.fields["account"] for event in grants}.union(*issuer.values())
+        grantees = {event.fields["account"] for event in grants}
+        officers = grantees.union(*issuer.values())
         return unrelated_payments(payments, relations_of(declared), officers)
 
     async def _has_defaulted(
@@ -159,9 +166,10 @@ async def _terms(changes: Sequence[DecodedEvent], times: FollowedEvents, now: Bl
     async def term(grant: DecodedEvent, end: DecodedEvent | None) -> _Term:
         last_block = end.log.block_number if end else now.number
         ends_at = await times.time_of(end) if end else now.time
+        starts_at = await times.time_of(grant)
         return _Term(
             blocks=range(grant.log.block_number, last_block + 1),
-            epochs=range(epoch_at(await times.time_of(grant)), epoch_at(ends_at) + 1),
+            epochs=range(epoch_at(starts_at), epoch_at(ends_at) + 1),
             has_ended=end is not None,
         )
 
@@ -182,8 +190,12 @@ def _has_epoch(terms: Sequence[_Term], epoch: int) -> bool:
     return any(epoch in term.epochs for term in terms)
 
 
+def _has_block(terms: Sequence[_Term], block: int) -> bool:
+    return any(block in term.blocks for term in terms)
+
+
 def _during(terms: Sequence[_Term], events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    return [event for event in events if any(event.log.block_number in t.blocks for t in terms)]
+    return [event for event in events if _has_block(terms, event.log.block_number)]
 
 
 def _sum(payments: Sequence[Payment]) -> int:

@@ -70,17 +70,18 @@ def series(
             "from": start,
             "to": end,
             "step": step,
-            "points": [
-                {
-                    "from": point.start,
-                    "to": point.end,
-                    "gpus": _gpu_seconds(point),
-                    **figures(point.figures),
-                }
-                for point in points
-            ],
+            "points": [_point(point) for point in points],
         }
     )
+
+
+def _point(point: Point) -> dict[str, object]:
+    return {
+        "from": point.start,
+        "to": point.end,
+        "gpus": _gpu_seconds(point),
+        **figures(point.figures),
+    }
 
 
 def _gpu_seconds(point: Point) -> list[schemas.GpuSeconds] | None:
@@ -109,25 +110,27 @@ def summary(overview: ClusterOverview) -> schemas.ClusterSummary:
 
 def cluster(detail: ClusterDetail) -> schemas.ClusterModel:
     overview = detail.overview
-    spec = detail.overview.spec
+    specification = Specification.from_record(overview.spec)
+    meters = Meters.from_record(
+        detail.reading, is_stale=detail.is_stale, is_disputed=detail.is_disputed
+    )
+    agents = [
+        {
+            "agent": agent,
+            "sequence": json_integer(progress.sequence),
+            "through_ms": progress.through_ms,
+        }
+        for agent, progress in sorted(detail.agents.items())
+    ]
     return schemas.ClusterModel.model_validate(
-        _summary(overview)
-        | {
+        {
+            **_summary(overview),
             "first_epoch": overview.cluster.first_epoch,
             "retired_epoch": overview.cluster.last_epoch,
-            "specification": Specification.from_record(spec),
-            "meters": Meters.from_record(
-                detail.reading, is_stale=detail.is_stale, is_disputed=detail.is_disputed
-            ),
+            "specification": specification,
+            "meters": meters,
             "gpus_known": detail.gpus,
-            "agents": [
-                {
-                    "agent": agent,
-                    "sequence": json_integer(progress.sequence),
-                    "through_ms": progress.through_ms,
-                }
-                for agent, progress in sorted(detail.agents.items())
-            ],
+            "agents": agents,
         }
     )
 
@@ -148,7 +151,7 @@ def report(
     counted = detail.counted
     posted = detail.posted
     part = detail.part
-    is_other = detail.bound not in (None, counted.figures)
+    bound_differs = detail.bound is not None and detail.bound != counted.figures
     return schemas.ReportModel.model_validate(
         {
             "cluster_id": counted.cluster_id,
@@ -161,36 +164,44 @@ def report(
             "root": to_hex(posted.root),
             "figures": figures(ClusterFigures.unpack(counted.figures)),
             "packed_figures": str(counted.figures),
-            "bound_figures": str(detail.bound) if is_other else None,
+            "bound_figures": str(detail.bound) if bound_differs else None,
             "sample_root": to_hex(part.report.sample_root) if part else None,
             "leaf": to_hex(part.report.leaf(counted.epoch)) if part else None,
             "proof": _hexes(detail.leaf_proof),
             "batch_ids": _hexes(detail.batch_ids),
-            "signatures": None
-            if detail.signatures is None
-            else [
-                {"reporter": reporter, "signature": to_hex(signature)}
-                for reporter, signature in detail.signatures
-            ],
+            "signatures": _signatures(detail),
             "transaction": {
                 "hash": to_hex(posted.tx_hash),
                 "block_number": posted.block_number,
                 "block_hash": to_hex(posted.block_hash),
                 "transmitter": posted.transmitter,
             },
-            "samples": None
-            if samples is None
-            else [
-                {
-                    "sample": sample_json(sample.sample),
-                    "leaf": to_hex(sample_leaf(sample.sample)),
-                    "root": to_hex(sample.root),
-                    "proof": _hexes(sample.proof),
-                }
-                for sample in samples
-            ],
+            "samples": _sample_proofs(samples),
         }
     )
+
+
+def _signatures(detail: ClusterReportDetail) -> list[dict[str, object]] | None:
+    if detail.signatures is None:
+        return None
+    return [
+        {"reporter": reporter, "signature": to_hex(signature)}
+        for reporter, signature in detail.signatures
+    ]
+
+
+def _sample_proofs(samples: Sequence[SampleProof] | None) -> list[dict[str, object]] | None:
+    if samples is None:
+        return None
+    return [
+        {
+            "sample": sample_json(proven.sample),
+            "leaf": to_hex(sample_leaf(proven.sample)),
+            "root": to_hex(proven.root),
+            "proof": _hexes(proven.proof),
+        }
+        for proven in samples
+    ]
 
 
 def _summary(overview: ClusterOverview) -> dict[str, object]:

@@ -99,15 +99,17 @@ class ReportQueries:
     async def clusters(self, offset: int, limit: int) -> tuple[int, list[ClusterOverview]]:
         """Return the total number of clusters, and up to `limit` overviews from `offset`."""
         count = self.watch.snapshot.cluster_count
-        ids = [ClusterId(i) for i in range(offset + 1, min(offset + limit, count) + 1)]
-        last = await self.reports.last_counted()
-        return count, list(
-            await asyncio.gather(*(self._overview(cluster_id, last) for cluster_id in ids))
-        )
+        last_id = min(offset + limit, count)
+        ids = [ClusterId(number) for number in range(offset + 1, last_id + 1)]
+        last_epochs = await self.reports.last_counted()
+        reads = [self._overview(cluster_id, last_epochs) for cluster_id in ids]
+        overviews = await asyncio.gather(*reads)
+        return count, list(overviews)
 
     async def cluster(self, cluster_id: ClusterId) -> ClusterDetail:
         """Read a cluster's details. Raises UnknownCluster or Unavailable."""
-        overview = await self._overview(cluster_id, await self.reports.last_counted())
+        last_epochs = await self.reports.last_counted()
+        overview = await self._overview(cluster_id, last_epochs)
         oracle = self.watch.oracle
         reading = await self.watch.once_per_block(
             ("reading", cluster_id), lambda: oracle.reading(cluster_id)
@@ -119,8 +121,10 @@ class ReportQueries:
         is_disputed = is_measured and await self.watch.once_per_block(
             ("disputed", cluster_id), lambda: oracle.is_disputed(cluster_id)
         )
+        epoch = epoch_at(self.clock.now())
         try:
-            gpus = len(await self.manifests.roster(cluster_id, epoch_at(self.clock.now())))
+            roster = await self.manifests.roster(cluster_id, epoch)
+            gpus = len(roster)
         except GpuSetUnknown:
             gpus = None
         agents = await self.batches.progress(cluster_id, self.clock.now_ms())
@@ -140,35 +144,39 @@ class ReportQueries:
         """
         await self.watch.cluster(cluster_id)
         counted = await self.reports.counted(cluster_id, epoch)
-        posted = None if counted is None else await self.reports.report(counted.root)
-        if counted is None or posted is None:
+        if counted is None:
+            raise ReportNotFound(cluster_id, epoch)
+        posted = await self.reports.report(counted.root)
+        if posted is None:
             raise ReportNotFound(cluster_id, epoch)
         proposal = await self._proposal(posted)
         part = None if proposal is None else _part(proposal, cluster_id)
-        if part is not None:
-            bound: int | None = part.report.figures.pack()
-        else:
-            signed = posted.figures or ()
-            bound = next((word for word in signed if word >> 160 == cluster_id), None)
+        bound = _bound_figures(posted, part, cluster_id)
         signatures = [
-            (it.signer(self.report_domain), it.signature) for it in posted.signed_reports()
+            (signed.signer(self.report_domain), signed.signature)
+            for signed in posted.signed_reports()
         ]
+        leaf_proof: Sequence[Digest] | None = None
+        batch_ids: Sequence[Digest] | None = None
+        if proposal is not None and part is not None:
+            leaf_proof = proposal.report.proof(cluster_id)
+            batch_ids = await self.evidence(epoch).batch_ids(epoch, part)
         return ClusterReportDetail(
             counted=counted,
             posted=posted,
             bound=bound,
             signatures=signatures or None,
             part=part,
-            leaf_proof=None
-            if proposal is None or part is None
-            else proposal.report.proof(cluster_id),
-            batch_ids=None if part is None else await self.evidence(epoch).batch_ids(epoch, part),
+            leaf_proof=leaf_proof,
+            batch_ids=batch_ids,
         )
 
     async def part_of(self, counted: CountedEpoch) -> ClusterProposal | None:
         """Find the cluster's entry in the proposal behind a reported epoch, if it is stored."""
         posted = await self.reports.report(counted.root)
-        proposal = None if posted is None else await self._proposal(posted)
+        if posted is None:
+            return None
+        proposal = await self._proposal(posted)
         return None if proposal is None else _part(proposal, counted.cluster_id)
 
     async def sample_proofs(
@@ -185,8 +193,8 @@ class ReportQueries:
         part = report.part
         if part is None:
             raise ReportNotFound(cluster_id, epoch)
-        samples = await self.evidence(epoch).samples(epoch, part, gpu_id)
-        series = samples.samples
+        tree = await self.evidence(epoch).samples(epoch, part, gpu_id)
+        series = tree.samples
         if at_ms is None:
             found = await self._ends(cluster_id, epoch, series)
         else:
@@ -198,7 +206,7 @@ class ReportQueries:
                 value=gpu if at_ms is None else at_ms,
             )
         return [
-            SampleProof(sample, part.report.sample_root, samples.proof(sample)) for sample in found
+            SampleProof(sample, part.report.sample_root, tree.proof(sample)) for sample in found
         ]
 
     async def _ends(
@@ -208,28 +216,31 @@ class ReportQueries:
         All energy counted between these two samples belongs to this epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
+        if gpu is None:
+            return []
         start_ms, end_ms = epoch_window_ms(epoch)
-        found = [
-            sample
-            for sample in series
-            if gpu is not None
-            and max(start_ms, gpu.from_ms) <= sample.at_ms < end_ms
-            and sample.at_ms <= gpu.until_ms
-        ]
-        return [found[0], found[-1]] if len(found) > 1 else found
+        in_epoch = [sample for sample in series if start_ms <= sample.at_ms < end_ms]
+        in_service = [sample for sample in in_epoch if gpu.from_ms <= sample.at_ms <= gpu.until_ms]
+        if len(in_service) <= 1:
+            return in_service
+        return [in_service[0], in_service[-1]]
 
     async def _overview(
-        self, cluster_id: ClusterId, last: dict[ClusterId, Epoch]
+        self, cluster_id: ClusterId, last_epochs: dict[ClusterId, Epoch]
     ) -> ClusterOverview:
         cluster = await self.watch.cluster(cluster_id)
         spec = await self.watch.spec(cluster_id, epoch_at(self.clock.now()))
-        newest = last.get(cluster_id)
+        last_epoch = last_epochs.get(cluster_id)
+        next_epoch = self.watch.snapshot.next_epochs.get(cluster_id)
+        last_counted: CountedEpoch | None = None
+        if last_epoch is not None:
+            last_counted = await self.reports.counted(cluster_id, last_epoch)
         return ClusterOverview(
-            cluster_id,
-            cluster,
-            spec,
-            self.watch.snapshot.next_epochs.get(cluster_id),
-            None if newest is None else await self.reports.counted(cluster_id, newest),
+            cluster_id=cluster_id,
+            cluster=cluster,
+            spec=spec,
+            next_epoch=next_epoch,
+            last_counted=last_counted,
         )
 
     async def _proposal(self, posted: PostedReport) -> Proposal | None:
@@ -237,6 +248,19 @@ class ReportQueries:
         if content is None:
             return None
         return restore(posted.reporter_set_id, posted.epoch, posted.round or 0, content)
+
+
+def _bound_figures(
+    posted: PostedReport, part: ClusterProposal | None, cluster_id: ClusterId
+) -> int | None:
+    """Return a cluster's packed figures as the reporters signed them, if known."""
+    if part is not None:
+        return part.report.figures.pack()
+    for word in posted.figures or ():
+        word_cluster_id = word >> 160
+        if word_cluster_id == cluster_id:
+            return word
+    return None
 
 
 def _part(proposal: Proposal, cluster_id: ClusterId) -> ClusterProposal | None:

@@ -61,16 +61,28 @@ async def read_payments(
         line_id(alias) for line in lines for alias in line.aliases if alias != line.reference
     }
     payments: dict[bytes, Paid] = {}
-    for event in reversed(await totals.income(platform, cluster_id).events()):
-        # `income pay --ref` stores the text itself instead of its hash.
-        text = event.fields["ref"].rstrip(b"\0").decode(errors="replace")
-        key, days = unpack_line(event.fields["ref"]) or (line_id(text), None)
+    events = await totals.income(platform, cluster_id).events()
+    for event in reversed(events):
+        key, days = _decode_reference(event.fields["ref"])
         paid = payments.setdefault(key, Paid())
-        paid.usd6, paid.days = paid.usd6 + event.fields["amountUsd6"], days or paid.days
+        paid.usd6 += event.fields["amountUsd6"]
+        paid.days = days or paid.days
         if key in aliases and paid.on_day is None:
-            at = event.log.time or (await platform.client.block(event.log.block_number)).time
+            at = event.log.time
+            if not at:
+                block = await platform.client.block(event.log.block_number)
+                at = block.time
             paid.on_day = at // SECONDS_A_DAY
     return payments
+
+
+def _decode_reference(ref: bytes) -> tuple[bytes, range | None]:
+    """Return a payment's `line_id`, and the days that it covers, if known."""
+    if unpacked := unpack_line(ref):
+        return unpacked
+    # `income pay --ref` stores the text itself instead of its hash.
+    text = ref.rstrip(b"\0").decode(errors="replace")
+    return line_id(text), None
 
 
 def compare(
@@ -101,9 +113,11 @@ def compare(
         paid_days = of(reference).days or line.days
         may_be_new = reference != line.reference and paid_days != line.days
         result.paid_usd6 += min(paid, line.usd6)
-        if whole >= line.usd6 or (paid, paid_days) == (line.usd6, line.days):
+        is_unchanged = paid == line.usd6 and paid_days == line.days
+        needs_top_up = top_up and paid < line.usd6 and not may_be_new
+        if whole >= line.usd6 or is_unchanged:
             result.paid += 1
-        elif not paid or (top_up and paid < line.usd6 and not may_be_new):
+        elif not paid or needs_top_up:
             # Pay the rest under the same reference, so that the next import finds both.
             result.due[replace(line, reference=reference)] = line.usd6 - paid
         else:
@@ -119,12 +133,14 @@ def compare(
                 f" {describe_days(line.days)}.{remedy}"
             )
     taken = set(result.renamed.values())
-    result.changed += [
-        f"{reference} has changed: {price(usd6)} was paid, and the file leaves it out ({reason})."
-        " Nothing can be taken back."
-        for reference, reason in withdrawn.items()
-        if reference and reference not in taken and (usd6 := of(reference).usd6)
-    ]
+    for reference, reason in withdrawn.items():
+        if not reference or reference in taken:
+            continue
+        if usd6 := of(reference).usd6:
+            result.changed.append(
+                f"{reference} has changed: {price(usd6)} was paid, and the file leaves it out"
+                f" ({reason}). Nothing can be taken back."
+            )
     listed = {line.reference for line in lines} | taken
     unpaid = [
         line for line in result.due if line.reference not in new and not of(line.reference).usd6
@@ -184,11 +200,14 @@ def _renamed(
     for line in lines:
         if line.reference in new or line_id(line.reference) in payments:
             continue
-        for alias in (text for ref in (line.reference, *line.aliases) for text in _spellings(ref)):
+        references = (line.reference, *line.aliases)
+        spellings = (text for ref in references for text in _spellings(ref))
+        for alias in spellings:
             paid = payments.get(line_id(alias))
             if paid is None or alias in own or _was_paid_too_early(line, paid):
                 continue
-            if (other := matched.setdefault(alias, line.reference)) != line.reference:
+            other = matched.setdefault(alias, line.reference)
+            if other != line.reference:
                 raise Conflict(
                     f"the lines {other!r} and {line.reference!r} both match the payment of"
                     f" {price(paid.usd6)} that was made as {alias!r}. Name each line that it did"

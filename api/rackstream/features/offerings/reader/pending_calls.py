@@ -88,7 +88,9 @@ def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     remains. Since contract release 0.5.0, the result is always None, because a pending change no
     longer holds up payments to the supplier.
     """
-    for call in (call for call in calls if not call.keeps_promises):
+    for call in calls:
+        if call.keeps_promises:
+            continue
         agreed = {office for office, consent in call.consents.items() if consent.agreed}
         is_agreed = call.ready_at is not None or {Office.SPONSOR, Office.TRUSTEE} <= agreed
         if is_agreed and (payee := new_payee_of(call.data)) is not None:
@@ -165,34 +167,56 @@ class PendingCallReader:
         block: int,
     ) -> PendingCall:
         offices = [office for office in Office if governance or office is not Office.HOLDERS]
-        said = await asyncio.gather(
+        answers = await asyncio.gather(
             *(vehicle.consent_of(target, data, office, block=block) for office in offices)
         )
         consents = {
             office: consent
-            for office, consent in zip(offices, said, strict=True)
+            for office, consent in zip(offices, answers, strict=True)
             if consent.given_at
         }
         kind = await governance.covenants.kind_of(target, data, block=block) if governance else None
         agreed = {office for office, consent in consents.items() if consent.agreed}
-        is_needed = {
-            Office.TRUSTEE: kind is not CallKind.CANCEL_TRANSFERS,
-            Office.LEAD_AGENT: has_agent and kind is not CallKind.REFINANCE,
-            Office.HOLDERS: kind in _NEED_HOLDERS,
-        }
-        if keeps_promises:
-            is_needed[Office.LEAD_AGENT] = has_agent and kind is CallKind.CHANGE_DEAL
-            is_needed[Office.HOLDERS] = kind not in WITHOUT_HOLDERS
-        waits_for = [office for office in is_needed if is_needed[office] and office not in agreed]
+        needed = _needed_offices(kind, has_agent=has_agent, keeps_promises=keeps_promises)
+        waits_for = [office for office in needed if office not in agreed]
         try:
             ready_at = await vehicle.read("readyAt", target, data, block=block)
         except ContractReverted as refusal:
             if refusal.name != _MISSING:
                 raise
-            ready_at, blocking = None, Office(int(str(refusal.arguments["office"])))
+            ready_at = None
+            office_number = int(str(refusal.arguments["office"]))
+            blocking = Office(office_number)
             if blocking not in waits_for:
                 waits_for.append(blocking)
-        if ready_at is not None and kind in _HOLDERS_ALONE and Office.HOLDERS in agreed:
+        holders_suffice = kind in _HOLDERS_ALONE and Office.HOLDERS in agreed
+        if ready_at is not None and holders_suffice:
             waits_for = []
-        state = tuple(waits_for), ready_at, kind, keeps_promises
-        return PendingCall(call_id, target, data, consents, *state)
+        return PendingCall(
+            id=call_id,
+            target=target,
+            data=data,
+            consents=consents,
+            waits_for=tuple(waits_for),
+            ready_at=ready_at,
+            kind=kind,
+            keeps_promises=keeps_promises,
+        )
+
+
+def _needed_offices(
+    kind: CallKind | None, *, has_agent: bool, keeps_promises: bool
+) -> list[Office]:
+    """List the offices, besides the sponsor, whose consent this kind of call needs."""
+    if keeps_promises:
+        needs_agent = kind is CallKind.CHANGE_DEAL
+        needs_holders = kind not in WITHOUT_HOLDERS
+    else:
+        needs_agent = kind is not CallKind.REFINANCE
+        needs_holders = kind in _NEED_HOLDERS
+    is_needed = {
+        Office.TRUSTEE: kind is not CallKind.CANCEL_TRANSFERS,
+        Office.LEAD_AGENT: has_agent and needs_agent,
+        Office.HOLDERS: needs_holders,
+    }
+    return [office for office in is_needed if is_needed[office]]
