@@ -126,7 +126,7 @@ class Database:
             pool_use_lifo=True,
             pool_timeout=POOL_TIMEOUT_SECONDS,
         )
-        event.listen(self._engine.sync_engine, "checkout", _require_default_mode)
+        event.listen(self._engine.sync_engine, "checkout", self._require_default_mode)
         event.listen(self._engine.sync_engine, "checkout", self._require_alive)
         event.listen(self._engine.sync_engine, "handle_error", _reconnect_if_read_only)
         self.lock = (SharedLock if is_shared else DatabaseLock)(self._connect, self._timeouts)
@@ -314,6 +314,15 @@ class Database:
             return error
         return None
 
+    def _require_default_mode(self, connection: Any, *_: object) -> None:
+        """Replace a connection whose last user was cancelled while it changed the transaction mode.
+        A writer must never get a connection that commits each statement."""
+        raw = connection.driver_connection
+        is_snapshot = raw.isolation_level is IsolationLevel.REPEATABLE_READ
+        is_snapshot_default = self._engine.dialect.default_isolation_level == "REPEATABLE READ"
+        if raw.autocommit or (is_snapshot and not is_snapshot_default):
+            raise DisconnectionError
+
     def _require_alive(self, connection: Any, *_: object) -> None:
         """Check a pooled connection before use, so that callers need not retry after a restart of
         the server. The check is skipped for a connection that was just used."""
@@ -380,14 +389,6 @@ async def _require_rights(connection: AsyncConnection, revision: str | None) -> 
             raise DatabaseDenied(f"it must own table {table.relname} to migrate it")
         if not table.is_usable:
             raise DatabaseDenied(f"it may not read and write table {table.relname}")
-
-
-def _require_default_mode(connection: Any, *_: object) -> None:
-    """Replace a connection whose last user was cancelled while it changed the transaction mode. A
-    writer must never get a connection that commits each statement."""
-    raw = connection.driver_connection
-    if raw.autocommit or raw.isolation_level is IsolationLevel.REPEATABLE_READ:
-        raise DisconnectionError
 
 
 def _reconnect_if_read_only(context: ExceptionContext) -> None:

@@ -561,3 +561,33 @@ async def test_accept__settled_by_another_and_node_lacks_the_receipt__is_not_ref
         cashier.client.nodes[0].url = relay.url
         with pytest.raises(ChainUnavailable, match="does not have transaction"):
             await cashier.exact.accept(payment, cashier.offer)
+
+
+async def test_settle__block_removed_by_reorganisation__is_sent_again(market, database, payment):
+    careful = Cashier(market, database, confirmations=10)
+    settler = careful.batch_settler
+    one = (await careful.exact.accept(payment, careful.offer)).authorization
+    before = await careful.balance(one.payer)
+
+    async def until_mined():
+        async with asyncio.timeout(20):
+            while one not in settler.paid():
+                await settler.step()
+                await asyncio.sleep(0.05)
+
+    snapshot = market.node.rpc("evm_snapshot")
+    await careful.exact.settle(one, MOST, RECEIPT, 0)
+    await until_mined()
+
+    market.node.rpc("evm_revert", snapshot)
+    market.node.rpc("anvil_mine", hex(5))
+    assert await careful.balance(one.payer) == before
+    await settler.step()
+    assert one not in settler.paid()
+
+    await until_mined()
+    market.node.rpc("anvil_mine", hex(10))
+    assert await settler.step()
+    assert (await careful.store.find(one.payer, one.nonce)).state is PaymentState.SETTLED
+    assert await careful.balance(one.payer) == before - MOST
+    await careful.close()

@@ -86,8 +86,8 @@ class BatchSettler:
         self._changed = asyncio.Event()
         self._is_sending = False
         self._followed: Block | None = None
-        # The numbers of the blocks with unconfirmed batches, on the chain up to `_followed`.
-        self._mined_at: dict[str, int] = {}
+        # The purposes of the batches that only awaited confirmations at that block.
+        self._unconfirmed: set[str] = set()
         # Batches that are mined and not yet confirmed: the hash of the block, and the included
         # payments.
         self._mined_in: dict[int, bytes] = {}
@@ -188,12 +188,13 @@ class BatchSettler:
         if not batches:
             return False
         newest = await self.client.block()
-        if self._mined_at and not await self._extends_followed(newest):
-            self._mined_at.clear()
+        if newest != self._followed:
+            # Look at all batches again: a lagging node may have hidden a reorganisation.
+            self._unconfirmed.clear()
         self._followed = newest
         confirmed = await self._confirmed_block(newest)
         for batch in batches:
-            if self._mined_at.get(batch.purpose, 0) > confirmed.number:
+            if batch.purpose in self._unconfirmed:
                 continue
             mined = await self._mined(batch)
             if mined is None:
@@ -208,20 +209,10 @@ class BatchSettler:
             else:
                 if batch.state is BatchState.SETTLING:
                     await self._publish(batch, mined, newest)
-                if mined.block_number <= newest.number:
-                    self._mined_at[batch.purpose] = mined.block_number
+                self._unconfirmed.add(batch.purpose)
         return False
 
-    async def _extends_followed(self, newest: Block) -> bool:
-        """Whether the chain has only grown since the last step. Then all mined batches are still in
-        their blocks, and need not be looked up until they are confirmed."""
-        followed = self._followed
-        if followed is None or newest.number <= followed.number:
-            return newest == followed
-        return await self.client.block(followed.number) == followed
-
     def _forget(self, batch: Batch) -> None:
-        self._mined_at.pop(batch.purpose, None)
         self._mined_in.pop(batch.id, None)
         self._included.pop(batch.id, None)
 

@@ -252,8 +252,9 @@ class ReportIndexer:
         now = asyncio.get_running_loop().time()
         if not self._may_be_incomplete or now < self._retry_at:
             return
-        incomplete = await self.store.without_proposal(_MAX_INCOMPLETE)
-        self._may_be_incomplete = bool(incomplete)
+        async with self._indexing:
+            incomplete = await self.store.without_proposal(_MAX_INCOMPLETE)
+            self._may_be_incomplete = bool(incomplete)
         is_complete = [await self._complete_one(root, epoch) for root, epoch in incomplete]
         if not all(is_complete):
             self._retry_at = now + _INCOMPLETE_SECONDS
