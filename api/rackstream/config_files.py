@@ -24,9 +24,10 @@ MAX_DEPTH: Final = 32
 
 _SHALLOW: Final = f"at most {MAX_DEPTH} levels of nesting"
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
+# Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
 _STRING_OR_COMMENT: Final = re.compile(
-    r'"{3}(?:[^"\\]|\\.|"(?!""))*+"{0,5}|"(?:[^"\\\n]|\\.)*+"?'
-    r"|'{3}(?:[^']|'(?!''))*+'{0,5}|'[^'\n]*+'?|#[^\n]*+",
+    r'"{3}(?>[^"\\]|\\.|"(?!""))*+"{0,5}|"(?>[^"\\\n]|\\.)*+"?'
+    r"|'{3}(?>[^']|'(?!''))*+'{0,5}|'[^'\n]*+'?|#[^\n]*+",
     re.DOTALL,
 )
 _DEEP_KEY: Final = re.compile(rf"(?:\.[\w \t-]*+){{{MAX_DEPTH}}}")
@@ -37,7 +38,7 @@ _HINTS: Final = {
     re.compile("[\u2018\u2019\u201c\u201d\u201e]"): 'replace the curly quotation marks with "',
     re.compile(r"/[/*]"): "remove the comments with // or /*",
     re.compile(r",\s*+\}"): "remove the comma before }",
-    re.compile(r"=[\s\[]*+(?:\{[^{}\n]*+\}[\s,]*+)*+\{[^{}\n]*+\n"): "write each { } on one line",
+    re.compile(r"=[\s\[]*+(?>\{[^{}\n]*+\}[\s,]*+)*+\{[^{}\n]*+\n"): "write each { } on one line",
 }
 """Patterns of common syntax mistakes, each with its remedy. Quoted text is not searched."""
 
