@@ -117,10 +117,8 @@ class DemoMarket:
     async def statements(self, epoch: int) -> list[AgreedStatement]:
         """Fetch each lease's statement of missing GPU time for a final hour. Raises NoStatement."""
         leases = await self._chain.retry(self.leases)
-        asks = [partial(self._statement, lease, Epoch(epoch + 1)) for lease in leases]
-        # The first request waits until the reporters have seen the report.
-        first = [await ask() for ask in asks[:1]]
-        return [*first, *await asyncio.gather(*(ask() for ask in asks[1:]))]
+        until_epoch = Epoch(epoch + 1)
+        return await asyncio.gather(*(self._statement(lease, until_epoch) for lease in leases))
 
     async def settle(self, statements: Sequence[AgreedStatement]) -> None:
         """Settle one hour of every lease, and forward the rent to the waterfall."""
