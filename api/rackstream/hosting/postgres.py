@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, Any, LiteralString
+from typing import IO, Any, Final, LiteralString
 
 import psycopg
 
@@ -23,6 +23,8 @@ from rackstream.types import Address
 
 # After a crash the server refuses to start until its old processes have ended.
 _RECOVERY_SECONDS = 30.0
+
+_UNCOMPRESSED_SAMPLES: Final = "alter table if exists batches alter packed set storage external"
 
 
 class Postgres:
@@ -61,6 +63,7 @@ class Postgres:
 
         On a new server, `migrate` prepares the first database, and the others are copies of that
         one. With `is_disposable`, writes are not flushed to disk, so a machine crash can lose them.
+        Samples are then not compressed either, which saves time.
         """
 
         def start() -> None:
@@ -71,6 +74,9 @@ class Postgres:
             if is_new:
                 first, *others = databases
                 migrate(self.url(first))
+                if is_disposable:
+                    with self._connect(first) as connection:
+                        connection.execute(_UNCOMPRESSED_SAMPLES)
                 for database in others:
                     self._server.url(database, template=first)
 

@@ -85,7 +85,7 @@ def draw(result: DemoResult, path: Path) -> None:
         for panel, axes in zip(order, panels.flat, strict=True):
             panel(axes, result)
         path.parent.mkdir(parents=True, exist_ok=True)
-        figure.savefig(path, facecolor="white")
+        figure.savefig(path, facecolor="white", pil_kwargs={"compress_level": 3})
 
 
 def _headline(figure: Any, result: DemoResult) -> None:

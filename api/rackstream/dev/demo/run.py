@@ -80,6 +80,7 @@ SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 80
+GATEWAY_POLL_MS = 160
 REPORTER_POLL_MS = 1_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
 COLLECT_SECONDS = 0.25
@@ -181,7 +182,14 @@ class _Run:
         display.step(task, "anvil")
         port, upstream_port = free_ports(2)
         fleet = workspace.state / "fleet.json"
-        self._gateway = GatewayOptions(port, upstream_port, fleet, CONFIRMATIONS, COLLECT_SECONDS)
+        self._gateway = GatewayOptions(
+            port,
+            upstream_port,
+            fleet,
+            confirmations=CONFIRMATIONS,
+            collect_seconds=COLLECT_SECONDS,
+            min_poll_ms=GATEWAY_POLL_MS,
+        )
 
     def run(self, launcher: Launcher) -> DemoResult:
         workspace = self._workspace

@@ -380,7 +380,7 @@ class DemoScenario:
                     f" {self.charged.collected_usd6} collected, {waiting} of x402 without a usage"
                     " report"
                 )
-            await asyncio.sleep(_POLL_SECONDS * 2)
+            await asyncio.sleep(_POLL_SECONDS)
 
     async def _gateway_nonce(self) -> int:
         return await self.chain.client.nonce_of(dev_accounts.GATEWAY.address)

@@ -12,7 +12,7 @@ import http.client
 import json
 import shutil
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from operator import itemgetter
 from pathlib import Path
@@ -104,6 +104,8 @@ class Anvil:
     name = "anvil"
     options: Sequence[str] = ()
     """Extra arguments for anvil's command line."""
+    variables: Mapping[str, str] = {}
+    """Extra variables for anvil's environment."""
 
     def __init__(
         self,
@@ -132,7 +134,12 @@ class Anvil:
         self._accounts = accounts
         self._checkpointing = threading.Lock()
         self._program = Program(
-            "anvil", [], service_environment(), log, partial(is_answering, port), ready_seconds=30
+            "anvil",
+            [],
+            service_environment(**self.variables),
+            log,
+            partial(is_answering, port),
+            ready_seconds=30,
         )
 
     def start(self) -> None:

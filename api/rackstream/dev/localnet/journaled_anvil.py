@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
+from types import MappingProxyType
 from typing import Any, Final
 
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, newest_block, rpc, rpc_batch
@@ -33,6 +34,8 @@ class JournaledAnvil(Anvil):
     """An Anvil that keeps new checkpoints in memory, so its file `state` is usually outdated."""
 
     options = ("--prune-history", str(_KEPT_STATES), "--disable-console-log")
+    # The requests are short, and handing them between threads costs more than it gains.
+    variables = MappingProxyType({"TOKIO_WORKER_THREADS": "1"})
 
     _saved_number: int | None = None
 

@@ -56,6 +56,9 @@ CANCELLED: Final = "authorization_cancelled"
 # Interval for checking a batch in progress.
 _POLL_SECONDS: Final = 0.2
 
+# A local chain mines at once.
+_LOCAL_MINING_SECONDS: Final = 0.02
+
 # Pause when there is nothing to do; `wake` ends it.
 _IDLE_SECONDS: Final = 5.0
 
@@ -146,8 +149,12 @@ class BatchSettler:
         while True:
             try:
                 self._wake.clear()
+                was_sending = self._is_sending
                 if await self.step():
                     await self._pause(_IDLE_SECONDS)
+                elif self._is_sending and not was_sending and not self.client.has_regular_blocks:
+                    await asyncio.sleep(_LOCAL_MINING_SECONDS)
+                    continue
                 elif self._is_sending:
                     await self._pause(short_pause)
                 else:

@@ -43,7 +43,7 @@ from rackstream.recordings.request_trace import LlmRequest
 _PARTS: Final = (5, 4, 1)
 
 # Concurrent requests of each customer.
-_AT_ONCE: Final = 6
+_AT_ONCE: Final = 16
 
 _STEP_USD6: Final = 5_000_000
 """The most by which a voucher may exceed the charges so far: enough for a few dozen requests."""
