@@ -69,6 +69,14 @@ def get(url: str) -> Any:
     return answer.json()
 
 
+def unpack(name: str, folder: Path) -> None:
+    """Extract one of the releases' archives."""
+    with tarfile.open(RELEASES / f"{name}.tar.xz") as archive:
+        # Debian 12's Python has no filters.
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(folder)
+
+
 class Stored:
     """A chain, databases and files as a release left them, and the services started on them."""
 
@@ -78,8 +86,7 @@ class Stored:
         self._release = release
         self._database_url = database_url
         self._programs: list[Program] = []
-        with tarfile.open(RELEASES / f"{release}.tar.xz") as archive:
-            archive.extractall(folder, filter="data")
+        unpack(release, folder)
         self.deployments = folder / "deployments"
         if (loose := folder / f"deployments-{CHAIN_ID}.json").exists():
             self.deployments.mkdir()

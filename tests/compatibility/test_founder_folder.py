@@ -5,14 +5,12 @@ The keys were made for this test, and have never been used on a public chain.
 
 import json
 import sys
-import tarfile
 from contextlib import chdir
 
 import pytest
 
 from rackstream.kit.processes import is_answering, service_environment
-from tests.compatibility.interface import RELEASES
-from tests.compatibility.stored import get, until
+from tests.compatibility.stored import get, unpack, until
 from tests.compatibility.test_machine_folders import run, stored_node
 from tests.support.forked import ForkedProgram
 from tests.support.ports import standing_ports
@@ -23,8 +21,7 @@ KYC_PROVIDER = "0x4B74d89d88B095962b2205019C540df558886bE8"
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
     folder = tmp_path_factory.mktemp("founder")
-    with tarfile.open(RELEASES / "3eec50b-founder.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+    unpack("3eec50b-founder", folder)
     return folder
 
 

@@ -6,7 +6,6 @@ The keys were made for this test, and have never been used on a public chain.
 import json
 import re
 import sys
-import tarfile
 from contextlib import chdir
 
 import httpx
@@ -15,8 +14,7 @@ from click.testing import CliRunner
 
 from rackstream.cli.root import rackstream
 from rackstream.kit.processes import is_answering, service_environment
-from tests.compatibility.interface import RELEASES
-from tests.compatibility.stored import get, until
+from tests.compatibility.stored import get, unpack, until
 from tests.support.forked import ForkedProgram
 from tests.support.ngram import NgramProcess
 from tests.support.own_node import Node
@@ -38,8 +36,7 @@ def release(request):
 @pytest.fixture(scope="module")
 def home(release, tmp_path_factory):
     folder = tmp_path_factory.mktemp("operator")
-    with tarfile.open(RELEASES / f"{release}-live.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+    unpack(f"{release}-live", folder)
     return folder
 
 

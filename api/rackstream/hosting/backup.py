@@ -16,6 +16,7 @@ import io
 import json
 import os
 import secrets
+import shutil
 import sqlite3
 import tarfile
 import time
@@ -24,7 +25,7 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import IO, Any, Final
+from typing import IO, Any, Final, cast
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -248,12 +249,25 @@ def _decrypted(cipher: AESGCM, path: Path) -> Iterator[bytes]:
             yield cipher.decrypt(part[:_NONCE_BYTES], part[_NONCE_BYTES:], _FORMAT)
 
 
+def _extract(source: Path, work: Path) -> None:
+    """Copy the plain files at the top of a tar file into `work`. A backup has no other members.
+
+    `extractall` would follow links and `..`, and its filters need Python 3.11.4.
+    """
+    with tarfile.open(source) as archive:
+        for member in archive:
+            target = (work / member.name).resolve()
+            if not member.isfile() or target.parent != work.resolve():
+                continue
+            with target.open("wb") as file:
+                shutil.copyfileobj(cast("IO[bytes]", archive.extractfile(member)), file)
+
+
 def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
     """Extract, verify and decrypt a backup. Returns the content of its file `secrets`."""
     cipher = _cipher(password)
     try:
-        with tarfile.open(source) as archive:
-            archive.extractall(work, filter="data")
+        _extract(source, work)
         content = json.loads(b"".join(_decrypted(cipher, work / "secrets")))
     except (tarfile.TarError, FileNotFoundError, InvalidTag, ValueError):
         raise ConfigurationError(

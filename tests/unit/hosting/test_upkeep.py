@@ -85,6 +85,22 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     assert ensure_key(new / "keys", "reporter") == reporter
 
 
+def test_restore__members_that_point_outside__writes_nothing(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "password").write_text("any")
+    link = tarfile.TarInfo("link")
+    link.type = tarfile.SYMTYPE
+    link.linkname = str(tmp_path)
+    with tarfile.open("odd.tar", "w") as archive:
+        archive.addfile(link)
+        for name in ("link/through", "../above", "..", ".", f"{tmp_path}/absolute"):
+            archive.addfile(tarfile.TarInfo(name))
+    before = set(tmp_path.iterdir())
+
+    assert "is damaged" in run("restore odd.tar --yes --password-file password").output
+    assert set(tmp_path.iterdir()) == before
+
+
 @pytest.mark.parametrize(
     ("name", "pattern", "other", "words"),
     [
