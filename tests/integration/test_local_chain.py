@@ -148,6 +148,28 @@ async def test_send__forgotten_by_the_node__sent_again_once_and_in_order(anvil, 
     await client.close()
 
 
+async def test_send__node_dies_just_before__does_not_overtake_what_was_lost(
+    anvil, supervisor, monkeypatch
+):
+    client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
+    chain = LocalChain(client, anvil, supervisor)
+    await chain.checkpoint()
+    lost = await chain.send(dev_accounts.operator(), SOMEBODY, b"")
+
+    async def kill_and_send(raw):
+        del client.send_raw_sync
+        kill(anvil)
+        return await client.send_raw_sync(raw)
+
+    client.send_raw_sync = kill_and_send
+    # If the client repeats the request after this pause, it reaches the restarted node.
+    monkeypatch.setattr("rackstream.chain.node.PAUSE_SECONDS", 5)
+    later = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
+
+    assert (await client.receipt(lost.tx_hash)).block_number < later.block_number
+    await client.close()
+
+
 async def test_retry__several_at_once_after_a_restart__what_was_lost_is_sent_once(
     anvil, supervisor
 ):

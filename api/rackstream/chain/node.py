@@ -105,7 +105,7 @@ class Node:
         self._is_on_demand: bool | None = None
         self._chain_id = chain_id
         self._timeout_seconds = timeout_seconds
-        self._attempts = attempts
+        self.attempts = attempts
         self._pools: dict[str, ConnectionPool] = {}
         self._connections = asyncio.Semaphore(_MAX_CONNECTIONS)
         self._is_chain_checked = False
@@ -168,7 +168,7 @@ class Node:
             raise ChainUnavailable(self.url, f"invalid response to {method}: {error!r}") from error
 
     async def _send(self, method: str, parameters: Sequence[object]) -> Any:
-        for attempt in range(1, self._attempts + 1):
+        for attempt in range(1, self.attempts + 1):
             try:
                 return await self._post(method, parameters)
             except TimeoutError as error:
@@ -180,7 +180,7 @@ class Node:
                 raise ChainUnavailable(self.url, reason_of(error)) from error
             except OSError as error:
                 self._is_chain_checked = False
-                if attempt == self._attempts:
+                if attempt == self.attempts:
                     raise ChainUnavailable(self.url, reason_of(error)) from error
                 await asyncio.sleep(PAUSE_SECONDS * attempt)
         raise AssertionError("the last attempt returns or raises")

@@ -75,6 +75,10 @@ class LocalChain:
     """A client for the chain that `node` runs. `supervisor` restarts the node if it dies."""
 
     def __init__(self, client: ChainClient, node: Node, supervisor: Supervisor) -> None:
+        if not isinstance(node, ExternalNode):
+            # Only `retry` may repeat a request. Otherwise it could reach a restarted node before
+            # the lost transactions do.
+            client.node.attempts = 1
         self.client = client
         self.node = node
         self.supervisor = supervisor
