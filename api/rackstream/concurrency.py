@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sized
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sized
+from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 _Item = TypeVar("_Item")
@@ -18,6 +19,25 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
     cancellation."""
     while running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running, timeout=_CLEANUP_SECONDS)
+
+
+@asynccontextmanager
+async def task_group(expected: type[Exception]) -> AsyncIterator[asyncio.TaskGroup]:
+    """Open a task group. If all its errors are `expected`, raise the first instead of a group.
+
+    `except*` cannot do this: before Python 3.11.4, it puts the raised error into a group again.
+    """
+    try:
+        async with asyncio.TaskGroup() as group:
+            yield group
+    except ExceptionGroup as errors:
+        _, unexpected = errors.split(expected)
+        if unexpected is not None:
+            raise
+        first: Exception = errors
+        while isinstance(first, ExceptionGroup):
+            first = first.exceptions[0]
+        raise first from None
 
 
 async def map_concurrently(

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from rackstream.concurrency import map_concurrently
+from rackstream.concurrency import map_concurrently, task_group
 
 
 async def test_map_concurrently__slowest_first__keeps_order_and_limit():
@@ -42,3 +42,24 @@ async def test_map_concurrently__second_fails_sooner__raises_the_first_error_and
 
 async def test_map_concurrently__no_items__returns_nothing():
     assert await map_concurrently(asyncio.sleep, [], 4) == []
+
+
+@pytest.mark.parametrize(
+    ("errors", "raised"),
+    [
+        ([KeyError(), IndexError()], KeyError),
+        ([ExceptionGroup("inner", [KeyError()])], KeyError),
+        ([KeyError(), ZeroDivisionError()], ExceptionGroup),
+    ],
+)
+async def test_task_group__tasks_fail__ungroups_only_expected_errors(errors, raised):
+    async def fail(error):
+        raise error
+
+    async def fail_together():
+        async with task_group(LookupError) as group:
+            for error in errors:
+                group.create_task(fail(error))
+
+    with pytest.raises(raised):
+        await fail_together()

@@ -48,6 +48,7 @@ from rackstream.agent.sources.trace import TraceSource
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
 from rackstream.chain.clock import ChainClock
 from rackstream.clock import Clock, SystemClock
+from rackstream.concurrency import task_group
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.signatures import Signer
@@ -303,15 +304,13 @@ async def _sample_and_send(
                 through_ms=outbox.through_ms,
             )
             try:
-                async with asyncio.TaskGroup() as tasks:
+                async with task_group(RackstreamError) as tasks:
                     tasks.create_task(sampler.run())
                     tasks.create_task(sender.run())
                     if directory:
                         tasks.create_task(directory.follow(sender.update))
                     if prover:
                         tasks.create_task(prover.run())
-            except* RackstreamError as errors:
-                raise errors.exceptions[0] from None
             finally:
                 try:
                     sampler.store_all()

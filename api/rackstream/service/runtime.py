@@ -14,6 +14,7 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.clock import Clock
+from rackstream.concurrency import task_group
 from rackstream.errors import ConfigurationError, RackstreamError, StoreUnavailable
 from rackstream.service.health import chain_failure, disk_failure
 from rackstream.service.lifecycle import Loop, identity_of, retry_start, supervise
@@ -101,14 +102,11 @@ class Runtime:
             "nodes": lambda: self._watch_nodes(after_node_check),
             "balance": lambda: watch_balance(self._balance, self._clock, self._metrics),
         }
-        try:
-            await retry_start(start, on_wait)
-            async with asyncio.TaskGroup() as group:
-                group.create_task(supervise(loops, self._metrics), name="work")
-                # This ends only with an error, when another process has taken the database.
-                group.create_task(self._database.lock.keep(), name="database-lock")
-        except* ConfigurationError as errors:
-            raise errors.exceptions[0] from None
+        await retry_start(start, on_wait)
+        async with task_group(ConfigurationError) as group:
+            group.create_task(supervise(loops, self._metrics), name="work")
+            # This ends only with an error, when another process has taken the database.
+            group.create_task(self._database.lock.keep(), name="database-lock")
 
     async def open(self) -> None:
         """Connect to the node and open the database."""
