@@ -85,6 +85,9 @@ class Machine(ExitStack):
         """Move the clocks of the chain and of all processes."""
         self.seconds_ahead += seconds
         self.rpc("evm_mine", self.now())
+        # A provider that lags by a few blocks must not lag by the whole jump.
+        for _ in range(self.provider.lag):
+            self.rpc("evm_mine")
         with (self.root / "clock").open("r+b") as clock:
             clock.write(self.seconds_ahead.to_bytes(8))
 
