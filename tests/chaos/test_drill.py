@@ -276,8 +276,6 @@ class Drill:
         if IS_WHOLE:
             machine.stop()
             machine.pass_time(HOUR)
-            # To a back end that lags, the chain's last block is an hour old.
-            machine.rpc("hardhat_mine", hex(machine.provider.lag))
             lost, machine.folder = machine.folder, machine.root / "new"
             machine.folder.mkdir()
             with self.customer.turn:
