@@ -80,7 +80,6 @@ SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 80
-GATEWAY_POLL_MS = 160
 REPORTER_POLL_MS = 1_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
 COLLECT_SECONDS = 0.25
@@ -188,7 +187,6 @@ class _Run:
             fleet,
             confirmations=CONFIRMATIONS,
             collect_seconds=COLLECT_SECONDS,
-            min_poll_ms=GATEWAY_POLL_MS,
         )
 
     def run(self, launcher: Launcher) -> DemoResult:

@@ -91,7 +91,6 @@ class GatewayOptions:
         confirmations: Blocks until a collection of payments is final. Must exceed the blocks
             between two node checkpoints, so that a restart cannot undo a final collection.
         collect_seconds: Time between two collections.
-        min_poll_ms: The least time between two polls, in which x402 payments gather in one batch.
     """
 
     port: int
@@ -99,7 +98,6 @@ class GatewayOptions:
     fleet: Path
     confirmations: int
     collect_seconds: float
-    min_poll_ms: int = 0
 
     @property
     def url(self) -> str:
@@ -360,7 +358,7 @@ class ServiceProcesses:
             "FLEET": str(gateway.fleet),
             "HOST": HOST,
             "PORT": str(gateway.port),
-            "POLL_MS": str(max(self._poll_ms, gateway.min_poll_ms)),
+            "POLL_MS": str(self._poll_ms),
             # This credit is safe: no other gateway can collect these customers' balances first.
             "CREDIT_USD6": str(INFERENCE_FUNDS_USD6),
             "CONFIRMATIONS": str(gateway.confirmations),

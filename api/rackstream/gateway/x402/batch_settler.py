@@ -87,7 +87,8 @@ class BatchSettler:
     def __post_init__(self) -> None:
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
-        self._is_sending = False
+        # The purpose of the batch that was sent and is not mined yet.
+        self._sending: str | None = None
         self._followed: Block | None = None
         # The purposes of the batches that only awaited confirmations at that block.
         self._unconfirmed: set[str] = set()
@@ -149,16 +150,16 @@ class BatchSettler:
         while True:
             try:
                 self._wake.clear()
-                was_sending = self._is_sending
+                sent_before = self._sending
                 if await self.step():
                     await self._pause(_IDLE_SECONDS)
-                elif self._is_sending and not was_sending and not self.client.has_regular_blocks:
+                elif self._sending is None:
+                    await self._until_next_block()
+                elif self._sending != sent_before and not self.client.has_regular_blocks:
                     await asyncio.sleep(_LOCAL_MINING_SECONDS)
                     continue
-                elif self._is_sending:
-                    await self._pause(short_pause)
                 else:
-                    await self._until_next_block()
+                    await self._pause(short_pause)
             except Unavailable as error:
                 _log.warning("settling is delayed", reason=error.message)
                 await self._pause(PAUSE_SECONDS)
@@ -184,16 +185,16 @@ class BatchSettler:
         """Advance the open batches and form new ones. Returns True if no batch remains open."""
         await self.reservations.flush()
         await self.sender.record_outcomes()
-        self._is_sending = await self._follow()
-        while not self._is_sending and await self._form():
-            self._is_sending = await self._follow()
-        return not (self._is_sending or await self.store.open_batches())
+        self._sending = await self._follow()
+        while self._sending is None and await self._form():
+            self._sending = await self._follow()
+        return self._sending is None and not await self.store.open_batches()
 
-    async def _follow(self) -> bool:
-        """Advance the open batches. Returns whether one of them was sent and is not mined yet."""
+    async def _follow(self) -> str | None:
+        """Advance the open batches. Returns the purpose of one that is sent but not mined yet."""
         batches = await self.store.open_batches()
         if not batches:
-            return False
+            return None
         newest = await self.client.block()
         if newest != self._followed:
             # Look at all batches again: a lagging node may have hidden a reorganisation.
@@ -209,7 +210,7 @@ class BatchSettler:
                 self._forget(batch)
                 if not is_closed:
                     await self.sender.advance(Call(batch.purpose, batch.target, batch.calldata))
-                    return True
+                    return batch.purpose
             elif mined.block_number <= confirmed.number:
                 await self._record_batch(batch, mined, confirmed)
                 self._forget(batch)
@@ -217,7 +218,7 @@ class BatchSettler:
                 if batch.state is BatchState.SETTLING:
                     await self._publish(batch, mined, newest)
                 self._unconfirmed.add(batch.purpose)
-        return False
+        return None
 
     def _forget(self, batch: Batch) -> None:
         self._mined_in.pop(batch.id, None)
