@@ -24,7 +24,7 @@ from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import address_bytes
-from rackstream.errors import RackstreamError, UndecodableAnswer
+from rackstream.errors import ContractReverted, NodeRefused, RackstreamError, UndecodableAnswer
 from rackstream.types import Address
 
 MAX_CALLS: Final = 32
@@ -138,7 +138,7 @@ def _includes(outer: range, inner: range) -> bool:
 class BatchingClient(ChainClient):
     """A `ChainClient` that combines concurrent contract calls into one request.
 
-    A call that reverts raises ContractReverted for its own caller only. If the whole request fails,
+    A call that reverts raises ContractReverted for its own caller only. If the node is unavailable,
     every caller gets the error. Recent headers and events are also cached (`RecentBlocks`).
     """
 
@@ -257,7 +257,31 @@ async def read_together(
 async def _call_together(
     client: ChainClient, calls: Sequence[tuple[Address, bytes]], block: int | str
 ) -> list[bytes | RackstreamError]:
-    returned = await client.execute(program_of(calls), block=block)
+    """Make the calls in one request. They share its gas and its room for results. If one contract
+    has used up either, make each call by itself, so that only its own caller gets an error."""
+    results = await _execute(client, calls, block)
+    if len(calls) == 1 or not _may_be_spoiled(results):
+        return results
+    alone = await map_concurrently(lambda call: _execute(client, [call], block), calls, _PARALLEL)
+    return list(chain.from_iterable(alone))
+
+
+def _may_be_spoiled(results: Sequence[bytes | RackstreamError]) -> bool:
+    """Whether a failure can be due to an earlier one. Running out of gas gives no reason."""
+    failures = [result for result in results if not isinstance(result, bytes)]
+    return not all(
+        isinstance(failure, ContractReverted) and failure.name != "NoReason"
+        for failure in failures[:-1]
+    )
+
+
+async def _execute(
+    client: ChainClient, calls: Sequence[tuple[Address, bytes]], block: int | str
+) -> list[bytes | RackstreamError]:
+    try:
+        returned = await client.execute(program_of(calls), block=block)
+    except NodeRefused as refusal:
+        return [refusal] * len(calls)
     results = list(_results(returned))
     if len(results) != len(calls):
         raise UndecodableAnswer(f"{len(calls)} calls", returned)

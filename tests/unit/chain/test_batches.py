@@ -11,7 +11,7 @@ import pytest
 from rackstream.chain.batches import MAX_CALLS, BatchingClient, RecentBlocks
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.views import Block, Log
-from rackstream.errors import ChainUnavailable, ContractReverted
+from rackstream.errors import ChainError, ChainUnavailable, ContractReverted
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.own_node import ECHO_CODE, REFUSE_CODE, Node
 from tests.support.provider import Provider, serving
@@ -65,6 +65,22 @@ async def test_call__one_that_reverts__fails_alone(client):
     assert (first, last) == (b"one", b"two")
     assert isinstance(reverted, ContractReverted)
     assert client.requests == 1
+
+
+@pytest.mark.parametrize(
+    ("code", "count"),
+    [("0xfe", 1), ("0xfe", 4), ("0x61ffff6000f3", 1)],
+    ids=["leaves little gas", "leaves no gas", "returns too much"],
+)
+async def test_call__contract_that_spoils_the_batch__fails_alone(node, client, code, count):
+    node.rpc("anvil_setCode", REFUSING, code)
+    # Reading memory at one megabyte costs two million gas.
+    node.rpc("anvil_setCode", ECHO, "0x621000005150" + ECHO_CODE.removeprefix("0x"))
+    calls = [client.call(to, b"data") for to in (ECHO, *[REFUSING] * count, ECHO)]
+    first, *broken, last = await asyncio.gather(*calls, return_exceptions=True)
+
+    assert (first, last) == (b"data", b"data")
+    assert all(isinstance(result, ChainError) for result in broken)
 
 
 async def test_call__with_a_sender__is_sent_by_itself(client):
