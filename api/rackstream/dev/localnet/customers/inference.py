@@ -112,6 +112,7 @@ class InferenceCustomers:
             httpx.AsyncClient(auth=self._exact, base_url=self.url, transport=FastTransport()),
         ]
         self._reading = httpx.AsyncClient(base_url=self.url, transport=FastTransport())
+        self._completions = httpx.URL(f"{self.url}/v1/completions")
         self._turns = [asyncio.Semaphore(_AT_ONCE) for _ in dev_accounts.CUSTOMERS]
         self._asked = 0
 
@@ -175,7 +176,7 @@ class InferenceCustomers:
             client = self._buying[buyer]
             customer = dev_accounts.CUSTOMERS[buyer]
             answer = await self._answered(
-                lambda: client.post("/v1/completions", json=body), customer
+                lambda: client.post(self._completions, json=body), customer
             )
         if customer is dev_accounts.PAYER_BY_REQUEST:
             usage = answer.json()["usage"]
