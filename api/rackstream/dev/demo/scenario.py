@@ -20,7 +20,7 @@ The chain's node can die at any time and restart from its newest checkpoint. Rep
 payments (valid for a minute) have deadlines, so they are saved in a checkpoint before the clock
 moves on. Extra blocks after each hour make collections final for the gateway.
 
-Before the last payout, the scenario waits until all payments are on chain. Then services stop, and
+After the last epoch the scenario waits until everything is on chain. Then the services stop, and
 two days pass in which the stream runs out and all holders and lenders claim.
 """
 
@@ -181,16 +181,14 @@ class DemoScenario:
             by_x402, by_voucher = self._purchases(number + 1)
             # Sales by voucher fill the two pauses: while the agents wake up, and during `_pay_for`.
             early = len(by_voucher) // 3
-            is_last = epoch == self.epochs[-1]
-            payments = self._until_collected() if is_last else self._sell_by_x402(by_x402)
             async with (
                 _meanwhile(self.customers.buy(by_voucher[:early])),
-                _meanwhile(payments) as selling,
+                _meanwhile(self._sell_by_x402(by_x402)) as selling,
             ):
                 await self._kept(partial(self._until_final, epoch, selling))
                 async with _meanwhile(self.customers.buy(by_voucher[early:])):
                     statements = await self.market.statements(epoch) if self.market else []
-                    # That task saves checkpoints, during which this one must send nothing.
+                    # Sales by x402 save checkpoints, during which this task must send nothing.
                     await selling
                     await self._pay_for(epoch, statements)
             await self.chain.checkpoint(_BLOCKS_ON_TOP)
@@ -230,6 +228,8 @@ class DemoScenario:
 
     async def _pay_for(self, epoch: int, statements: Sequence[AgreedStatement]) -> None:
         """Carry out steps 4 to 8 for a final epoch."""
+        if epoch == self.epochs[-1]:
+            await self._until_collected()
         if self.market is None:
             await self.lease_customers.pay(await self._reading())
         else:
