@@ -7,6 +7,7 @@ and a full report to the folder `--out`. The exit status is 0 only if all accoun
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import click
@@ -24,6 +25,9 @@ from rackstream.tables.layout import Layout
 from rackstream.types import UINT32_MAX
 
 DEFAULT_OUTPUT = Path("out/demo")
+
+_KEEP_FREED_MEMORY = {"MALLOC_TRIM_THRESHOLD_": str(2**26), "MALLOC_MMAP_THRESHOLD_": str(2**25)}
+"""Makes glibc reuse the services' large buffers. Getting them anew each hour costs page faults."""
 
 
 @click.command()
@@ -92,6 +96,8 @@ def cli(
 
     from rackstream.dev.localnet.launcher import Launcher
 
+    for name, value in _KEEP_FREED_MEMORY.items():
+        os.environ.setdefault(name, value)
     # The launcher imports the services' code while this process imports its own.
     launcher = context.with_resource(Launcher())
 
