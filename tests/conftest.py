@@ -23,7 +23,7 @@ from httpx._transports import default as httpx_transport
 from rackstream.features.platform.rollout import RoleHolders
 from tests.support import built
 from tests.support.database import database, migrated, postgres, url
-from tests.support.isolation import restored_chain, start_clock
+from tests.support.isolation import own_branch, restored_chain, start_clock
 from tests.support.lean_ape import make_lean
 from tests.support.oracle import let_name_reporters
 from tests.support.record import deploy_system
@@ -106,7 +106,7 @@ def _module_chain(request: pytest.FixtureRequest) -> Iterator[None]:
         rollout.deploy()
     else:
         rollout.remove()
-    with restored_chain():
+    with own_branch(request.node.nodeid):
         yield
 
 

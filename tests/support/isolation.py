@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from ape import chain
+from eth_utils import keccak
 
 # A Tuesday, at no boundary of a minute, an epoch or a stream.
 FIRST_SECOND: Final = 1_893_512_345
@@ -50,3 +51,16 @@ def restored_chain() -> Iterator[None]:
         raise RuntimeError(f"snapshot {snapshot!r} is no more: something went back to before it")
     # A later test can send the same transaction in another block.
     chain.history._hash_to_receipt_map.clear()
+
+
+@contextmanager
+def own_branch(name: str) -> Iterator[None]:
+    """Like `restored_chain`, and no block has the hash of a block on another branch.
+
+    Anvil keeps past states by block hash, even after a restore. If a block is mined again, its new
+    state is deleted when the old one expires, which can be a moment later.
+    """
+    with restored_chain():
+        chain.provider.make_request("anvil_setCoinbase", ["0x" + keccak(text=name)[:20].hex()])
+        chain.mine()
+        yield

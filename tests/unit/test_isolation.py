@@ -1,0 +1,27 @@
+"""What a test can read from the chain does not depend on the files that ran before it."""
+
+from __future__ import annotations
+
+from ape import chain
+
+from tests.support.isolation import own_branch
+from tests.support.lean_ape import PAST_STATES
+
+
+def test_own_branch__blocks_like_an_earlier_files__keep_their_states(holder):
+    def mine(blocks):
+        chain.provider.make_request("anvil_setNextBlockBaseFeePerGas", ["0x0"])
+        chain.provider.make_request("anvil_mine", [hex(blocks)])
+
+    with own_branch("first"):
+        mine(20)
+    with own_branch("second"):
+        chain.pending_timestamp += 3_600
+        mine(PAST_STATES - 30)
+    with own_branch("third"):
+        first = chain.blocks.height
+        mine(20)
+
+        nonces = [chain.provider.get_nonce(holder.address, hex(first + age)) for age in range(20)]
+
+    assert nonces == [holder.nonce] * 20
