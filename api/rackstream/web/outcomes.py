@@ -23,6 +23,7 @@ from rackstream.chain.abi import STABLECOIN, contract_abi, encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.explain import explain
+from rackstream.chain.nonces import find_transaction
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
@@ -259,18 +260,11 @@ async def _is_cancelled(
     """Whether the wallet cancelled the call after block `since`. A wallet cancels by using the
     call's nonce for an empty transaction to itself. Any other transaction with that nonce is no
     cancellation: the call may just be queued behind it."""
-    if await client.nonce_of(sender, last) <= nonce:
+    sent = await find_transaction(client, sender, nonce, range(since + 1, last + 1))
+    if sent is None:
         return False
-    while since + 1 < last:
-        middle = (since + last) // 2
-        is_used = await client.nonce_of(sender, middle) > nonce
-        since, last = (since, middle) if is_used else (middle, last)
-    block: Any = await client.request("eth_getBlockByNumber", [hex(last), True])
-    return any(
-        sent["from"].lower() == (sent.get("to") or "").lower() == sender.lower()
-        and (int(sent["nonce"], 16), sent["input"]) == (nonce, "0x")
-        for sent in block["transactions"]
-    )
+    is_to_sender = (sent.get("to") or "").lower() == sender.lower()
+    return is_to_sender and sent["input"] == "0x"
 
 
 async def _parse_call(platform: Platform, account: Address, to: Address, data: str) -> Call:

@@ -26,6 +26,7 @@ from rackstream.errors import (
 )
 from rackstream.types import Address
 from tests.support import record as record_module
+from tests.support.lean_ape import PAST_STATES
 from tests.support.record import Record, roll_out
 from tests.support.scenario import default_spec
 from tests.support.system import deploy_share
@@ -259,7 +260,10 @@ def test_roll_out__died_at_the_record_of_each_contract__is_continued(
     assert found == (keys if moment == "before" else [])
 
 
-def test_recover__share_that_was_not_recorded__is_recorded(copied, registrar, issuer, holder):
+@pytest.mark.parametrize("later_blocks", [0, PAST_STATES], ids=["at once", "state is pruned"])
+def test_recover__share_that_was_not_recorded__is_recorded(
+    copied, registrar, issuer, holder, later_blocks
+):
     system = copied.system()
     system.registry.registerCluster(issuer, 10**12, default_spec(), sender=registrar)
     cluster_id = int(system.registry.clusterCount())
@@ -268,6 +272,7 @@ def test_recover__share_that_was_not_recorded__is_recorded(copied, registrar, is
     registrar.transfer(holder, 1)
     share = deploy_share(system, cluster_id, "Node", "NODE", registrar)
     registrar.transfer(holder, 1)
+    chain.provider.make_request("anvil_mine", [hex(later_blocks)])
     continued = Record(copied.directory)
 
     assert continued.read(recording.recover) == [share_key(cluster_id)]

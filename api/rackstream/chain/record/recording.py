@@ -6,12 +6,12 @@ killed, `recover` finds the contract through that nonce, so no contract is deplo
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from rackstream.chain import contract_releases, deployments
 from rackstream.chain.abi import decode, type_of
-from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import (
     FINANCING,
@@ -21,11 +21,16 @@ from rackstream.chain.deployments import (
     PendingRecord,
     share_key,
 )
-from rackstream.chain.node import hex_bytes
+from rackstream.chain.node import hex_bytes, integer
+from rackstream.chain.nonces import find_transaction
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import created_address, hash_of
 from rackstream.errors import ChainUnavailable, DeploymentError
 from rackstream.types import Address
+
+_MAX_READ_BLOCKS: Final = 1_000
+"""A node without past state is searched this far for a creation, which was sent right after
+`note_progress`. That is four minutes on the fastest chains."""
 
 
 async def note_progress(platform: Platform, deployer: Address) -> None:
@@ -45,7 +50,7 @@ async def recover(platform: Platform) -> list[str]:
     """Record the contracts that an interrupted run created but did not record; returns their keys.
 
     1. For each nonce that the interrupted run may have used, compute the contract's address.
-    2. If that address has code, find by binary search the block in which the nonce was used.
+    2. If that address has code, find the transaction that used the nonce.
     3. Identify the contract by the creation code in its transaction, and decode the arguments.
     """
     client = platform.client
@@ -64,12 +69,25 @@ async def recover(platform: Platform) -> list[str]:
             limit=sent,
         )
     recovered = []
+    block = pending.from_block
     for nonce in range(pending.nonce, mined):
         address = created_address(pending.deployer, nonce)
         if not await client.code_at(address, head):
             continue
-        block = await _block_of(client, pending.deployer, nonce, low=pending.from_block, high=head)
-        transaction = await _transaction_of(client, pending.deployer, nonce, block)
+        transaction = await find_transaction(
+            client,
+            pending.deployer,
+            nonce,
+            range(block, head + 1),
+            max_read_blocks=_MAX_READ_BLOCKS,
+        )
+        if transaction is None:
+            raise DeploymentError(
+                f"an interrupted run may have created the contract at {address}, but the node does"
+                f" not show the transaction with nonce {nonce} of {pending.deployer}. Run this"
+                " again with an archive node"
+            )
+        block = integer(transaction["blockNumber"])
         data = hex_bytes(transaction["input"])
         key = await add_created(platform, address, block, tx_hash=transaction["hash"], data=data)
         if key:
@@ -145,29 +163,3 @@ def _add(platform: Platform, key: str, entry: ContractRecord) -> None:
     if key == "TestUsd":
         changed = replace(changed, stablecoin=entry.address)
     save(platform, changed)
-
-
-async def _block_of(client: ChainClient, deployer: Address, nonce: int, low: int, high: int) -> int:
-    """Find the block in which `deployer` used `nonce`, by bisecting between `low` and `high`."""
-    while low < high:
-        middle = (low + high) // 2
-        if await client.nonce_of(deployer, middle) > nonce:
-            high = middle
-        else:
-            low = middle + 1
-    return low
-
-
-async def _transaction_of(
-    client: ChainClient, deployer: Address, nonce: int, block: int
-) -> Mapping[str, str]:
-    answer = await client.request("eth_getBlockByNumber", [hex(block), True])
-    transactions = answer["transactions"] if answer else ()
-    for transaction in transactions:
-        is_from_deployer = transaction["from"].lower() == deployer.lower()
-        if is_from_deployer and int(transaction["nonce"], 16) == nonce:
-            return dict(transaction)
-    raise DeploymentError(
-        f"the node has no transaction with nonce {nonce} of {deployer} in block {block}: an"
-        " unrecorded contract cannot be identified. Try another node."
-    )
