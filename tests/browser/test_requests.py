@@ -14,6 +14,7 @@ from rackstream.web.app import create_app
 from tests.browser.conftest import ORIGIN
 from tests.support.clock import ManualClock
 from tests.support.enforcement import ALL, attest_replacement
+from tests.support.lean_ape import PAST_STATES
 from tests.support.pages import web_settings
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -95,6 +96,22 @@ async def test_transaction__not_mined__is_pending(server, holder):
     assert pending.json() == {"since": chain.blocks.head.number - 12}
     for data in ("0x12345678", step["data"][:20], "x"):
         assert "not prepared this call" in await _refusal(server, f"{path}&data={data}", 409)
+
+
+async def test_transaction__state_of_the_searched_blocks_is_pruned__goes_on_searching(
+    server, holder, newcomer
+):
+    step = (await server.get(f"/portfolio/{holder.address}/claim?clusters=1")).json()
+    start = (await server.get(f"/portfolio/{holder.address}/newest-block")).json()
+    holder.transfer(newcomer, 0)
+    chain.provider.make_request("anvil_mine", [hex(2 * PAST_STATES + 50)])
+
+    call = {"to": step["to"], "data": step["data"], "sender": holder.address}
+    watch = {"since": start["block"], "nonce": start["nonce"]}
+    path = f"/portfolio/{holder.address}/transaction/0x{'11' * 32}"
+    pending = await server.get(path, params=call | watch)
+
+    assert pending.json() == {"since": start["block"] + 2_000 - 12}
 
 
 async def test_claim__two_clusters__is_a_call_of_the_desk(server, market, holder):
