@@ -149,6 +149,33 @@ class ChainClient(Providers):
                 return list(block["transactions"])
         return None
 
+    async def find_transaction(
+        self, sender: Address, nonce: int, blocks: range, *, max_read_blocks: int = 1
+    ) -> dict[str, Any] | None:
+        """Find the transaction in `blocks` that used `nonce`, as raw JSON; None if none was found.
+
+        The sender's past nonces identify the block, but most nodes keep past state for only a few
+        minutes. If the node has pruned it, the first `max_read_blocks` candidate blocks are read.
+        """
+        candidates = await self._narrow_by_nonce(sender, nonce, blocks)
+        for number in candidates[:max_read_blocks]:
+            for transaction in await self.transactions_in(number) or ():
+                is_from_sender = transaction["from"].lower() == sender.lower()
+                if is_from_sender and integer(transaction["nonce"]) == nonce:
+                    return dict(transaction)
+        return None
+
+    async def _narrow_by_nonce(self, sender: Address, nonce: int, blocks: range) -> range:
+        """Bisect `blocks` for the one that used `nonce`. Stop early if the node lacks a state."""
+        with suppress(NodeRefused, BlockMissing):
+            if not blocks or await self.nonce_of(sender, blocks[-1]) <= nonce:
+                return range(0)
+            while len(blocks) > 1:
+                half = len(blocks) // 2
+                is_used = await self.nonce_of(sender, blocks[half - 1]) > nonce
+                blocks = blocks[:half] if is_used else blocks[half:]
+        return blocks
+
     async def continues(self, earlier: Block, block: Block) -> bool:
         """Whether `block` is the block `earlier` or one of its descendants."""
         if block.number <= earlier.number + 1:

@@ -23,7 +23,6 @@ from rackstream.chain.abi import STABLECOIN, contract_abi, encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.explain import explain
-from rackstream.chain.nonces import find_transaction
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
@@ -260,7 +259,7 @@ async def _is_cancelled(
     """Whether the wallet cancelled the call after block `since`. A wallet cancels by using the
     call's nonce for an empty transaction to itself. Any other transaction with that nonce is no
     cancellation: the call may just be queued behind it."""
-    sent = await find_transaction(client, sender, nonce, range(since + 1, last + 1))
+    sent = await client.find_transaction(sender, nonce, range(since + 1, last + 1))
     if sent is None:
         return False
     is_to_sender = (sent.get("to") or "").lower() == sender.lower()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.chain.nonces import find_transaction
 from rackstream.types import LOCAL_CHAIN_ID
 
 KEPT_STATES = 16
@@ -24,7 +23,7 @@ def sender(node):
 
 
 async def block_of(client, sender, nonce, blocks, **options):
-    found = await find_transaction(client, sender, nonce, blocks, **options)
+    found = await client.find_transaction(sender, nonce, blocks, **options)
     return found and int(found["blockNumber"], 16)
 
 

@@ -22,15 +22,14 @@ from rackstream.chain.deployments import (
     share_key,
 )
 from rackstream.chain.node import hex_bytes, integer
-from rackstream.chain.nonces import find_transaction
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import created_address, hash_of
 from rackstream.errors import ChainUnavailable, DeploymentError
 from rackstream.types import Address
 
 _MAX_READ_BLOCKS: Final = 1_000
-"""A node without past state is searched this far for a creation, which was sent right after
-`note_progress`. That is four minutes on the fastest chains."""
+"""The most blocks that are read to find a creation if the node has pruned their state. A creation
+is sent right after `note_progress`, so it is normally in one of the first."""
 
 
 async def note_progress(platform: Platform, deployer: Address) -> None:
@@ -74,12 +73,8 @@ async def recover(platform: Platform) -> list[str]:
         address = created_address(pending.deployer, nonce)
         if not await client.code_at(address, head):
             continue
-        transaction = await find_transaction(
-            client,
-            pending.deployer,
-            nonce,
-            range(block, head + 1),
-            max_read_blocks=_MAX_READ_BLOCKS,
+        transaction = await client.find_transaction(
+            pending.deployer, nonce, range(block, head + 1), max_read_blocks=_MAX_READ_BLOCKS
         )
         if transaction is None:
             raise DeploymentError(
