@@ -85,10 +85,9 @@ class WatchedConnection(psycopg.AsyncConnection):
     _is_cut = False
 
     @classmethod
-    async def open(
-        cls, options: Mapping[str, Any], timeouts: Timeouts, *, autocommit: bool
-    ) -> Self:
-        """Connect with libpq's `options`, which override the defaults. Raises psycopg.Error."""
+    async def open(cls, options: Mapping[str, Any], timeouts: Timeouts) -> Self:
+        """Connect in autocommit mode. libpq's `options` override the defaults. Raises
+        psycopg.Error."""
         connection = await cls._open_plain(options, timeouts)
         session_ms = round(timeouts.session_seconds * 1000)
         try:
@@ -103,7 +102,6 @@ class WatchedConnection(psycopg.AsyncConnection):
                 tcp_keepalives_count=3,
                 tcp_user_timeout=session_ms,
             )
-            await connection.set_autocommit(autocommit)
         except BaseException:
             await connection.close()
             raise

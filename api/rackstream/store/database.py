@@ -7,12 +7,12 @@ import threading
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, LiteralString, cast
 
-from psycopg import IsolationLevel
 from psycopg.errors import ReadOnlySqlTransaction
+from psycopg.pq import TransactionStatus
 from psycopg.rows import namedtuple_row
 from sqlalchemy import (
     Connection,
@@ -119,14 +119,16 @@ class Database:
         self._timeouts = timeouts or Timeouts()
         self._engine = create_async_engine(
             url,
-            async_creator=partial(self._connect, autocommit=False),
+            async_creator=self._connect,
+            # `writing` and `snapshot` begin their transactions themselves.
+            isolation_level="AUTOCOMMIT",
             pool_size=POOL_SIZE,
             max_overflow=0,
             # The most recently used connection has its statements prepared, and needs no ping.
             pool_use_lifo=True,
             pool_timeout=POOL_TIMEOUT_SECONDS,
         )
-        event.listen(self._engine.sync_engine, "checkout", self._require_default_mode)
+        event.listen(self._engine.sync_engine, "checkout", _require_no_transaction)
         event.listen(self._engine.sync_engine, "checkout", self._require_alive)
         event.listen(self._engine.sync_engine, "handle_error", _reconnect_if_read_only)
         self.lock = (SharedLock if is_shared else DatabaseLock)(self._connect, self._timeouts)
@@ -148,8 +150,6 @@ class Database:
         """Open a read connection. Each query sees the data committed before that query began."""
         with translated_errors():
             async with self._engine.connect() as connection:
-                # BEGIN and ROLLBACK would double the round trips of a query.
-                await connection.execution_options(isolation_level="AUTOCOMMIT")
                 yield connection
 
     async def read(
@@ -177,18 +177,17 @@ class Database:
     async def snapshot(self) -> AsyncIterator[AsyncConnection]:
         """Open a connection whose queries all see the same snapshot."""
         with translated_errors():
-            async with self._engine.connect() as connection:
-                await connection.execution_options(isolation_level="REPEATABLE READ")
-                # End with a commit: after a rollback, psycopg plans every query again.
-                async with connection.begin():
-                    yield connection
+            # End with a commit: after a rollback, psycopg plans every query again.
+            async with self._engine.begin() as connection:
+                await connection.execute(text("begin isolation level repeatable read"))
+                yield connection
 
     @asynccontextmanager
     async def writing(self) -> AsyncIterator[AsyncConnection]:
         """Open a transaction. It is committed durably if the `with` block ends without an error."""
         with translated_errors():
             async with self._engine.begin() as connection:
-                await self.lock.admit(await unwrap(connection))
+                await self.lock.begin(await unwrap(connection))
                 yield connection
 
     async def write(self, statement: Executable, values: Mapping[str, Any] | None = None) -> None:
@@ -298,9 +297,7 @@ class Database:
             pooled = await self._engine.raw_connection()
             connection = cast("WatchedConnection", pooled.driver_connection)
             try:
-                await connection.set_autocommit(True)
                 yield connection
-                await connection.set_autocommit(False)
             except BaseException:
                 await greenlet_spawn(pooled.invalidate)
                 raise
@@ -314,15 +311,6 @@ class Database:
             return error
         return None
 
-    def _require_default_mode(self, connection: Any, *_: object) -> None:
-        """Replace a connection whose last user was cancelled while it changed the transaction mode.
-        A writer must never get a connection that commits each statement."""
-        raw = connection.driver_connection
-        is_snapshot = raw.isolation_level is IsolationLevel.REPEATABLE_READ
-        is_snapshot_default = self._engine.dialect.default_isolation_level == "REPEATABLE READ"
-        if raw.autocommit or (is_snapshot and not is_snapshot_default):
-            raise DisconnectionError
-
     def _require_alive(self, connection: Any, *_: object) -> None:
         """Check a pooled connection before use, so that callers need not retry after a restart of
         the server. The check is skipped for a connection that was just used."""
@@ -332,9 +320,9 @@ class Database:
             except LOST as error:
                 raise InvalidatePoolError from error
 
-    async def _connect(self, *, autocommit: bool = True) -> WatchedConnection:
+    async def _connect(self) -> WatchedConnection:
         _, options = self._engine.dialect.create_connect_args(self._engine.url)
-        return await WatchedConnection.open(options, self._timeouts, autocommit=autocommit)
+        return await WatchedConnection.open(options, self._timeouts)
 
 
 def migrate(url: str) -> None:
@@ -389,6 +377,13 @@ async def _require_rights(connection: AsyncConnection, revision: str | None) -> 
             raise DatabaseDenied(f"it must own table {table.relname} to migrate it")
         if not table.is_usable:
             raise DatabaseDenied(f"it may not read and write table {table.relname}")
+
+
+def _require_no_transaction(connection: Any, *_: object) -> None:
+    """Replace a connection whose last user left it in a transaction. The next user's commit would
+    store that unfinished work."""
+    if connection.driver_connection.pgconn.transaction_status != TransactionStatus.IDLE:
+        raise DisconnectionError
 
 
 def _reconnect_if_read_only(context: ExceptionContext) -> None:

@@ -7,7 +7,7 @@ A process that has lost the lock may not know it yet, and keep writing. These st
 writes inside PostgreSQL, without relying on any clock:
 
 1. The holder's session also holds a token: a lock with a key that only this process knows.
-2. Each writing session takes a shared writers' lock, then checks that the token is held (`admit`).
+2. Each writing session takes a shared writers' lock, then checks that the token is held.
 3. A new holder ends all sessions that have the writers' lock, and waits until they are gone.
 
 A write of the old holder is thus either finished before the new holder starts, or rejected.
@@ -169,22 +169,31 @@ class DatabaseLock:
             await asyncio.sleep(self._heartbeat_seconds)
 
     async def admit(self, writer: WatchedConnection) -> None:
-        """Check that this process still holds the lock, and register `writer` as one of its
-        writers.
+        """Register `writer` as one of this process's writers, for the rest of its session.
 
-        The registration lasts for the transaction, or in autocommit mode for the session. Raises
-        StoreUnavailable if the lock was lost.
+        Raises StoreUnavailable if the lock was lost.
         """
+        if self._is_required:
+            admission = self._admission("pg_advisory_lock_shared")
+            await _require_admitted(await writer.execute(admission))
+
+    async def begin(self, writer: WatchedConnection) -> None:
+        """Begin a transaction, and register `writer` for that transaction alone. Both take one
+        round trip. Raises StoreUnavailable if the lock was lost."""
         if not self._is_required:
+            await writer.execute("begin")
             return
-        share = "pg_advisory_lock_shared" if writer.autocommit else "pg_advisory_xact_lock_shared"
-        if await writer.scalar(
-            f"select pg_try_advisory_xact_lock_shared(%s, %s) from {share}(%s, %s)",  # noqa: S608
-            _TOKEN_CLASS,
-            self._token,
-            *self._writers,
-        ):
-            raise StoreUnavailable("this process has lost its lock")
+        admission = self._admission("pg_advisory_xact_lock_shared")
+        results = await writer.execute(b"begin; " + admission, prepare=False)
+        results.nextset()
+        await _require_admitted(results)
+
+    def _admission(self, take_shared: str) -> bytes:
+        """Build the query that takes the writers' lock, and then tells whether the token is free.
+        It has no parameters, because only then can it be sent together with another statement."""
+        is_free = f"pg_try_advisory_xact_lock_shared({_TOKEN_CLASS}, {self._token})"
+        lock_class, lock_id = self._writers
+        return f"select {is_free} from {take_shared}({lock_class}, {lock_id})".encode()  # noqa: S608
 
     async def release(self) -> None:
         async with self._turn:
@@ -287,6 +296,11 @@ async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
         return False
     await _fence(transaction, (_WRITERS_CLASS, process_id))
     return True
+
+
+async def _require_admitted(admission: psycopg.AsyncCursor[tuple[object, ...]]) -> None:
+    if await admission.fetchone() != (False,):
+        raise StoreUnavailable("this process has lost its lock")
 
 
 async def _fence(connection: WatchedConnection, writers: tuple[int, int]) -> None:

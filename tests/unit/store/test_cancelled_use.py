@@ -1,10 +1,13 @@
 """A task is cancelled while it uses a pooled connection."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
+from psycopg.pq import TransactionStatus
 from sqlalchemy import text
 
+from rackstream.store.connection import WatchedConnection
 from rackstream.store.driver import unwrap
 
 
@@ -30,5 +33,25 @@ async def test_connection__cancelled_at_any_step__returns_to_the_pool(database, 
 
         assert database._engine.pool.checkedout() == 0, steps
         async with database.writing() as connection:
-            assert not (await unwrap(connection)).autocommit, steps
+            status = (await unwrap(connection)).info.transaction_status
+            assert status is TransactionStatus.INTRANS, steps
             assert await connection.get_isolation_level() == "READ COMMITTED", steps
+
+
+async def test_connection__left_in_a_transaction__its_work_is_not_committed(database, monkeypatch):
+    await database.write(text("create table notes (note text)"))
+    with monkeypatch.context() as patch:
+        # As if a cancellation had interrupted the rollback.
+        patch.setattr(WatchedConnection, "rollback", AsyncMock())
+        with pytest.raises(ZeroDivisionError):
+            await _write_and_fail(database)
+
+    await database.write(text("insert into notes values ('finished')"))
+
+    assert await database.fetch("select note from notes") == [("finished",)]
+
+
+async def _write_and_fail(database):
+    async with database.writing() as connection:
+        await connection.execute(text("insert into notes values ('unfinished')"))
+        raise ZeroDivisionError

@@ -277,6 +277,16 @@ async def test_ping__server_stopped__unavailable_until_it_is_back(database, post
     await database.ping()
 
 
+async def test_snapshot__write_between_two_queries__is_not_seen(database):
+    await database.write(text("create table notes (note text)"))
+    count = text("select count(*) from notes")
+    async with database.snapshot() as connection:
+        assert await connection.scalar(count) == 0
+        await database.write(text("insert into notes values ('late')"))
+        assert await connection.scalar(count) == 0
+    assert (await database.read(count)).scalar() == 1
+
+
 async def test_writing__error__rolls_back(database):
     with pytest.raises(RuntimeError, match="stop"):
         async with database.writing() as connection:
