@@ -112,13 +112,15 @@ class EquivocationDetector:
         signer = self._signer_of(report)
         if signer is None:
             return
-        known = await self.store.list_round(
-            report.reporter_set_id, report.epoch, report.round, signer
-        )
-        if len(known) >= MAX_REPORTS_PER_ROUND:
-            return
         count = await self.store.count(report.reporter_set_id, report.epoch, signer)
         if count >= MAX_REPORTS_PER_EPOCH:
+            return
+        known = []
+        if count:
+            known = await self.store.list_round(
+                report.reporter_set_id, report.epoch, report.round, signer
+            )
+        if len(known) >= MAX_REPORTS_PER_ROUND:
             return
         is_new = await self.store.add(
             signer, report, digest=report.digest(self.domain), at_ms=self.clock.now_ms()
