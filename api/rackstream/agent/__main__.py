@@ -46,7 +46,7 @@ from rackstream.agent.sources.push import PushMeter
 from rackstream.agent.sources.source import Source
 from rackstream.agent.sources.trace import TraceSource
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
-from rackstream.chain.clock import ChainClock
+from rackstream.chain.clock import CACHE_SECONDS, ChainClock
 from rackstream.clock import Clock, SystemClock
 from rackstream.concurrency import task_group
 from rackstream.domain.attestation.promise import split_name
@@ -346,7 +346,9 @@ def _prover(
 
 def _clock(settings: AgentSettings) -> Clock:
     if settings.clock is ClockKind.CHAIN and settings.rpc_url is not None:
-        return ChainClock(settings.rpc_url, settings.chain_id)
+        # Every poll must see the newest time.
+        cache_seconds = min(CACHE_SECONDS, settings.poll_ms / 2_000)
+        return ChainClock(settings.rpc_url, settings.chain_id, cache_seconds=cache_seconds)
     return SystemClock()
 
 
