@@ -137,7 +137,7 @@ def test_demo__malformed_requests__refused_with_file_row_and_reason(start, tmp_p
 
 def test_demo__told_to_stop__leaves_nothing_behind(start):
     demo = start("demo", ["--epochs", "2"])
-    demo.wait_until("agents", lambda: len(demo.pids("rackstream.agent")) == 2)
+    demo.wait_until("its agent", lambda: len(demo.pids("rackstream.agent")) == 1)
     status, alive = end_and_look(demo, signal.SIGTERM)
     assert status == 130
     assert alive == []

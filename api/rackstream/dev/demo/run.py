@@ -80,9 +80,14 @@ SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 80
-REPORTER_POLL_MS = 1_000
+REPORTER_POLL_MS = 5_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
+AGENT_POLL_MS = 30
+"""Each hour's report waits until the agents have seen the clock's jump."""
 COLLECT_SECONDS = 0.25
+
+_GPUS_OF_ONE_AGENT = 64
+"""Up to this size, a second agent saves less time than its batches cost the reporters."""
 
 
 @dataclass(frozen=True)
@@ -157,6 +162,8 @@ class _Run:
         with _named(options.trace):
             self._recording = Recording.load(options.trace, options.trace_layout, is_repeated=False)
         trace = self._recording.trace
+        if len(trace.series) <= _GPUS_OF_ONE_AGENT:
+            self._recording = replace(self._recording, max_agents=1)
         display.step(task, f"{len(trace.series):,} GPUs, {trace.samples:,} samples")
         self._anchor = _anchor(trace)
         first = self._anchor // EPOCH_SECONDS
@@ -207,14 +214,15 @@ class _Run:
             database_url=postgres.url,
             poll_ms=SERVICE_POLL_MS,
             reporter_poll_ms=REPORTER_POLL_MS,
+            agent_poll_ms=AGENT_POLL_MS,
         )
-        # This process mostly waits while the services start, and in the first hour.
+        self._start_services(stack, opened)
+        # One core is idle in the first hour, while the agents start.
         with ThreadPoolExecutor(1) as meanwhile:
             expected = meanwhile.submit(
                 expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
             )
             meanwhile.submit(import_module, "matplotlib.figure")
-            self._start_services(stack, opened)
             # These objects live until the end, so the garbage collector can skip them.
             gc.freeze()
             performance = self._perform(stack, opened)
@@ -270,7 +278,7 @@ class _Run:
             stack.start_reporters()
             display.step(task, f"{len(stack.reporters)} reporters")
             stack.start_agents(telemetry)
-            display.step(task, f"{len(telemetry.agents)} agents")
+            display.step(task, f"agents for {len(telemetry.gpus):,} GPUs")
         display.step(task, "reporters, agents and gateway")
 
     async def _perform(

@@ -67,7 +67,7 @@ _PAYMENTS_A_CHECKPOINT = 10
 payment takes up to two transactions."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
-_POLL_SECONDS = 0.04
+_POLL_SECONDS = 0.025
 _NUDGE_SECONDS = 20
 _SAMPLES_A_SECOND = 3_000
 """The slowest expected rate at which reporters process samples. Timeouts are derived from it."""
@@ -180,14 +180,14 @@ class DemoScenario:
             await self._kept(partial(self.chain.move_to, epoch_end(Epoch(epoch)) + 1))
             by_x402, by_voucher = self._purchases(number + 1)
             # Sales by voucher fill the two pauses: while the agents wake up, and during `_pay_for`.
-            early = len(by_voucher) // 3
+            early = len(by_voucher) // 2
             async with (
                 _meanwhile(self.customers.buy(by_voucher[:early])),
                 _meanwhile(self._sell_by_x402(by_x402)) as selling,
             ):
                 await self._kept(partial(self._until_final, epoch, selling))
+                statements = await self.market.statements(epoch) if self.market else []
                 async with _meanwhile(self.customers.buy(by_voucher[early:])):
-                    statements = await self.market.statements(epoch) if self.market else []
                     # Sales by x402 save checkpoints, during which this task must send nothing.
                     await selling
                     await self._pay_for(epoch, statements)

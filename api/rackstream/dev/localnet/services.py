@@ -9,8 +9,10 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from rackstream.chain.deployments import load as load_record
@@ -162,6 +164,7 @@ class ServiceProcesses:
         database_url: Callable[[str], str],
         poll_ms: int,
         reporter_poll_ms: int | None = None,
+        agent_poll_ms: int | None = None,
     ) -> None:
         """`database_url` returns the URL of a database by its name."""
         self.reporters = tuple(
@@ -176,6 +179,7 @@ class ServiceProcesses:
         self._database_url = database_url
         self._poll_ms = poll_ms
         self._reporter_poll_ms = reporter_poll_ms or poll_ms
+        self._agent_poll_ms = agent_poll_ms or poll_ms
         self._programs: list[Program] = []
         (self._admissions_port,) = free_ports(1)
         self.admissions_url = f"http://{HOST}:{self._admissions_port}"
@@ -210,8 +214,8 @@ class ServiceProcesses:
 
     def start_agents(self, cluster: Telemetry) -> None:
         """Send a cluster's GPU manifest to the reporters, then start the cluster's agents."""
-        for endpoint in self.reporters:
-            self._give_manifest(endpoint, cluster.gpus)
+        with ThreadPoolExecutor(len(self.reporters)) as pool:
+            list(pool.map(partial(self._give_manifest, gpus=cluster.gpus), self.reporters))
         self._start([self._agent(number, cluster) for number in range(len(cluster.agents))])
 
     def start_keeper(self, interval_seconds: int) -> None:
@@ -309,7 +313,7 @@ class ServiceProcesses:
             "PARTITIONS": str(len(telemetry.agents)),
             "IDLE_WATTS": str(telemetry.idle_watts),
             "PEAK_WATTS": str(telemetry.max_watts),
-            "POLL_MS": str(self._poll_ms),
+            "POLL_MS": str(self._agent_poll_ms),
             "RETRY_MAX_S": "2",
             "REQUEST_TIMEOUT_S": "120",
         }

@@ -20,6 +20,7 @@ from rackstream.chain.clock import CACHE_SECONDS
 from rackstream.client.chat import RECEIPT_HEADER
 from rackstream.client.transport import AsyncPayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
+from rackstream.concurrency import map_concurrently
 from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, PRICE, LocalCluster
@@ -44,6 +45,9 @@ _PARTS: Final = (5, 4, 1)
 
 # Concurrent requests of each customer.
 _AT_ONCE: Final = 16
+
+# With more, the gateway would have to open further connections to its database.
+_BATCHES_AT_ONCE: Final = 4
 
 _STEP_USD6: Final = 5_000_000
 """The most by which a voucher may exceed the charges so far: enough for a few dozen requests."""
@@ -235,20 +239,23 @@ class InferenceCustomers:
             for entries in await asyncio.gather(*map(self._listed, dev_accounts.CUSTOMERS))
             for entry in entries
         }
-        trees: dict[str | None, MerkleTree | None] = {None: None}
+        batches = list({entry["batch"] for entry in listed.values()} - {None})
+        fetched = await map_concurrently(self._tree, batches, _BATCHES_AT_ONCE)
+        trees = dict(zip(batches, fetched, strict=True))
         proven = []
         for bill in self.bills:
             if (entry := listed.get(bill.receipt_id)) is None:
                 raise ProcessFailure(f"the gateway does not list the receipt {bill.receipt_id}")
-            if (batch := entry["batch"]) not in trees:
-                leaves = (await self._get(f"/v1/batches/{batch}")).json()["leaves"]
-                trees[batch] = MerkleTree(parse_digest(leaf, "leaf") for leaf in leaves)
             receipt = ProvenReceipt.from_json(entry)
-            if (tree := trees[batch]) is not None:
+            if (tree := trees.get(entry["batch"])) is not None:
                 proof = tree.proof(parse_digest(entry["leaf"], "leaf"))
                 receipt = replace(receipt, root=tree.root, proof=proof)
             proven.append(receipt)
         return proven
+
+    async def _tree(self, batch: str) -> MerkleTree:
+        leaves = (await self._get(f"/v1/batches/{batch}")).json()["leaves"]
+        return MerkleTree(parse_digest(leaf, "leaf") for leaf in leaves)
 
     async def _listed(self, customer: Account) -> list[dict[str, Any]]:
         """Fetch all receipts of a customer, authenticated by the customer's key."""

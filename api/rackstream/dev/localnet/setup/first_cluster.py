@@ -28,7 +28,6 @@ from rackstream.tables.layout import Layout
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, ClusterId
 
 STEPS = 9
-_AGENTS = 2
 
 
 @dataclass(frozen=True)
@@ -39,6 +38,7 @@ class Recording:
     file: Path | None
     layout: Layout
     is_repeated: bool
+    max_agents: int = 2
 
     @classmethod
     def load(cls, file: Path | None, layout: Layout, *, is_repeated: bool) -> Recording:
@@ -48,7 +48,7 @@ class Recording:
 
     @property
     def agents(self) -> Sequence[Account]:
-        return dev_accounts.agents(min(_AGENTS, len(self.trace.series)))
+        return dev_accounts.agents(min(self.max_agents, len(self.trace.series)))
 
     def gpus(self, cluster_id: ClusterId, anchor_ms: int) -> GpuSet:
         """Return the trace's GPUs, for a replay that starts at `anchor_ms`."""
