@@ -136,14 +136,24 @@ def ensure_packages(asked: str | None, is_development: bool) -> Path:
             )
         base = find_python(asked)
         say(f"making .venv with {base}")
-        made = subprocess.run([base, "-m", "venv", "--clear", str(VENV)])
+        # After Ctrl-C, its output is only a traceback.
+        command = [base, "-m", "venv", "--clear", str(VENV)]
+        made = subprocess.run(command, capture_output=True, errors="replace")
         if made.returncode != 0:
-            sys.exit(f"setup: {base} -m venv failed; its message is above")
+            sys.exit(f"setup: {base} -m venv failed:\n{made.stdout}{made.stderr}")
     say("installing the packages of requirements.lock")
     UNFINISHED.touch()
     packages.install(python, locked, LOG)
     UNFINISHED.unlink()
     return python
+
+
+def warn_if_not_used(asked: str) -> None:
+    """Tell the user if an existing environment has another version than the Python they named."""
+    used = version_of(str(VENV / "bin" / "python"))
+    if used is not None and used != version_of(asked):
+        major, minor = used
+        say(f".venv keeps its Python {major}.{minor}; delete .venv to use {asked}")
 
 
 def put_sources_on_path(python: Path) -> None:
@@ -208,6 +218,8 @@ def main() -> None:
         purpose = max([arguments.purpose, *earlier], key=PURPOSES.index)
         if not is_current(purpose):
             set_up(arguments.python or None, purpose)
+    if arguments.python:
+        warn_if_not_used(arguments.python)
 
 
 if __name__ == "__main__":

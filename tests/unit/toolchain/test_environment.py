@@ -127,6 +127,16 @@ def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_
     assert sorted(other.rglob("*")) == before
 
 
+def test_warn_if_not_used__another_version__names_the_remedy(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(environment, "VENV", tmp_path)
+    interpreter(tmp_path / "bin", "python", "3 13")
+    environment.warn_if_not_used(str(interpreter(tmp_path, "same", "3 13")))
+    assert capsys.readouterr().err == ""
+    other = interpreter(tmp_path, "other", "3 12")
+    environment.warn_if_not_used(str(other))
+    assert f"keeps its Python 3.13; delete .venv to use {other}" in capsys.readouterr().err
+
+
 def test_put_sources_on_path__from_another_folder__runs_the_command(tmp_path):
     venv.create(tmp_path / "environment", with_pip=False)
     environment.put_sources_on_path(tmp_path / "environment" / "bin" / "python")
