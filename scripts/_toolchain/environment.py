@@ -136,7 +136,7 @@ def ensure_packages(asked: str | None, is_development: bool) -> Path:
             )
         base = find_python(asked)
         say(f"making .venv with {base}")
-        # After Ctrl-C, its output is only a traceback.
+        # Captured, so that Ctrl-C shows no traceback.
         command = [base, "-m", "venv", "--clear", str(VENV)]
         made = subprocess.run(command, capture_output=True, errors="replace")
         if made.returncode != 0:

@@ -87,7 +87,7 @@ AGENT_POLL_MS = 30
 COLLECT_SECONDS = 0.25
 
 _GPUS_OF_ONE_AGENT = 64
-"""Up to this size, a second agent saves less time than its batches cost the reporters."""
+"""A cluster of up to this size gets one agent: each agent's batches cost the reporters time."""
 
 
 @dataclass(frozen=True)
