@@ -81,9 +81,7 @@ def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_pat
         pay_for_inference(machine)
         # The blocks are two seconds apart only at the end, so that no reports are missing.
         machine.rpc("hardhat_mine", hex(MONTH_BLOCKS - 1_000), hex(0))
-        machine.rpc("hardhat_mine", hex(1_000), hex(2))
-        newest = machine.rpc("eth_getBlockByNumber", "latest", False)
-        machine.pass_time(int(newest["timestamp"], 16) + 2 - machine.now())
+        machine.age(1_000)
         old = measure(machine, "old")
 
     repeated = ("apply", "second portfolio view", "second cluster list", "restart", "restore")

@@ -75,7 +75,7 @@ class Rehearsal(Launch):
         self.founder.follow(setting_up)
         world.rpc("evm_setAutomine", False)
         first = world.head() + 1
-        self.age(7 * 43_200 if IS_WHOLE else 2_000)
+        world.age(7 * 43_200 if IS_WHOLE else 2_000)
         self.aged = range(first, world.head() + 1)
         world.rpc("evm_setIntervalMining", 500 if IS_WHOLE else 250)
         world.provider.lag = 2

@@ -27,6 +27,8 @@ _COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", _PAGE, re.DOTALL)).splitlines
 INSTALL, INIT, APPLY, SERVE = _COMMANDS[:4]
 _FORKED = "tests.support.operating.command"
 _YES = "y\n" * 9
+_BLOCKS_WITH_STATE = 128
+"""Blocks that Hardhat mines in bulk have no state, and services read some blocks below the head."""
 
 
 class Machine(ExitStack):
@@ -90,6 +92,15 @@ class Machine(ExitStack):
             self.rpc("evm_mine")
         with (self.root / "clock").open("r+b") as clock:
             clock.write(self.seconds_ahead.to_bytes(8))
+
+    def age(self, blocks: int) -> None:
+        """Mine two-second blocks, and move the clocks along."""
+        self.rpc("hardhat_mine", hex(blocks - _BLOCKS_WITH_STATE), hex(2))
+        mined_at = int(self.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16)
+        for _ in range(_BLOCKS_WITH_STATE):
+            mined_at += 2
+            self.rpc("evm_mine", mined_at)
+        self.pass_time(mined_at + 2 - self.now())
 
     def address(self, name: str) -> str:
         return "0x" + json.loads((self.folder / f"keys/{name}.json").read_text())["address"].lower()

@@ -54,12 +54,6 @@ class Launch:
         self.parties.append(Party(self, name))
         return self.parties[-1]
 
-    def age(self, blocks: int) -> None:
-        """Mine two-second blocks, and move the clocks along."""
-        self.world.rpc("hardhat_mine", hex(blocks), hex(2))
-        newest = self.world.rpc("eth_getBlockByNumber", "latest", False)
-        self.world.pass_time(int(newest["timestamp"], 16) + 2 - self.world.now())
-
 
 class Party(Machine):
     def __init__(self, launch: Launch, name: str) -> None:
