@@ -162,6 +162,36 @@ async def test_run_once__nonce_used_by_another_transaction__signed_again(setup):
     assert await setup.is_settled()
 
 
+async def test_run_once__nonce_used_before_the_receipt_exists__waits_for_the_receipt(setup):
+    """Anvil does this while it mines a block."""
+    await setup.run()
+    setup.node.nonce += 1
+    await setup.run(times=2)
+    assert await setup.states() == ["pending"]
+    setup.node.nonce -= 1
+    setup.node.mine()
+    await setup.run()
+    assert await setup.states() == ["mined"]
+    assert len(setup.node.received) == 1
+
+
+async def test_advance__mined_since_the_outcomes_were_recorded__not_signed_again(setup):
+    sender = setup.transmitter.sender
+    call = Call("payment", OTHERS[0], b"pay")
+    await sender.advance(call)
+    setup.node.mine()
+    await sender.advance(call)
+    assert len(setup.node.received) == 1
+
+
+async def test_run_once__displaced_but_still_in_a_public_nodes_pool__signed_again(setup):
+    setup.node.is_public = True
+    await setup.run()
+    setup.node.nonce += 1
+    await setup.run()
+    assert await setup.states() == ["displaced", "pending"]
+
+
 async def test_run_once__reverted__signed_again(setup):
     await setup.run()
     setup.node.mine(succeeds=False)

@@ -63,6 +63,7 @@ class Node:
     finalizable_calls: int = 0
     """How often `finalizable` was called."""
     chain_id: int = 31337
+    is_public: bool = False
     address: Address = ORACLE
 
     async def block(self) -> Block:
@@ -75,6 +76,9 @@ class Node:
 
     async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
         return self.receipts.get(tx_hash)
+
+    async def is_known(self, tx_hash: bytes) -> bool:
+        return tx_hash in self.receipts or tx_hash in map(keccak256, self.pool.values())
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
         if self.estimate is not None:

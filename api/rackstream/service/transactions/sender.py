@@ -141,8 +141,12 @@ class Sender:
             for tx in await self.store.of(call.purpose)
             if tx.sender == self.account.address and tx.nonce < nonce
         ]
-        failed = TransactionState.REVERTED, TransactionState.DISPLACED
-        if call.is_once and any(tx.state not in failed for tx in used):
+        states = {tx.state for tx in used}
+        if TransactionState.PENDING in states:
+            # The caller decided before this outcome was known.
+            await self.record_outcomes()
+            return True
+        if call.is_once and TransactionState.MINED in states:
             return True
         last = max((tx.nonce for tx in used), default=None)
         return last is not None and last >= await self.client.settled_nonce(self.account.address)
@@ -179,7 +183,8 @@ class Sender:
         was_mined = transaction.block_hash is not None
         receipt = await self.client.receipt(transaction.hash, is_expected=was_mined)
         if receipt is None:
-            state = TransactionState.DISPLACED if is_used else TransactionState.PENDING
+            is_displaced = is_used and not await self._is_being_mined(transaction)
+            state = TransactionState.DISPLACED if is_displaced else TransactionState.PENDING
             block_number = None
             block_hash = None
         else:
@@ -208,6 +213,11 @@ class Sender:
             state=str(state),
             block=block_number,
         )
+
+    async def _is_being_mined(self, transaction: StoredTransaction) -> bool:
+        """Anvil uses up a nonce shortly before it has the receipt, but knows the transaction all
+        along. That proves nothing on a public node, whose pool can keep a displaced transaction."""
+        return not self.client.is_public and await self.client.is_known(transaction.hash)
 
     async def _fees_within_limit(self, call: Call) -> Fees | None:
         """The fees to offer now, within the limit; None if the base fee alone exceeds it."""
