@@ -72,6 +72,25 @@ async def test_checkpoint__blocks_on_top__after_what_is_kept_and_in_its_second(a
     await client.close()
 
 
+async def test_checkpoint__before_a_sent_transaction_is_mined__resent_after_a_crash(
+    anvil, supervisor, monkeypatch
+):
+    client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
+    chain = LocalChain(client, anvil, supervisor)
+    send = client.send_raw_sync
+
+    async def send_after_a_checkpoint(raw):
+        monkeypatch.undo()
+        await chain.checkpoint()
+        return await send(raw)
+
+    monkeypatch.setattr(client, "send_raw_sync", send_after_a_checkpoint)
+    receipt = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
+    kill(anvil)
+    assert await chain.retry(lambda: client.receipt(receipt.tx_hash)) is not None
+    await client.close()
+
+
 async def test_start__restored__what_was_kept_is_final_and_its_state_is_known(tmp_path, supervisor):
     depth = 8
     anvil = Anvil(

@@ -16,7 +16,7 @@ import asyncio
 import gc
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -79,7 +79,8 @@ from rackstream.types import EPOCH_SECONDS
 SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
-SERVICE_POLL_MS = 80
+SERVICE_POLL_MS = 40
+"""The gateway gathers x402 payments for this long, and each hour waits for them."""
 REPORTER_POLL_MS = 5_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
 AGENT_POLL_MS = 30
@@ -222,10 +223,9 @@ class _Run:
             expected = meanwhile.submit(
                 expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
             )
-            meanwhile.submit(import_module, "matplotlib.figure")
             # These objects live until the end, so the garbage collector can skip them.
             gc.freeze()
-            performance = self._perform(stack, opened)
+            performance = self._perform(stack, opened, meanwhile)
             scenario, end, way = run_stopped_by_signals(performance, uvloop.new_event_loop)
         return DemoResult(
             scenario=scenario,
@@ -282,7 +282,7 @@ class _Run:
         display.step(task, "reporters, agents and gateway")
 
     async def _perform(
-        self, stack: ServiceProcesses, opened: LocalCluster
+        self, stack: ServiceProcesses, opened: LocalCluster, meanwhile: Executor
     ) -> tuple[DemoScenario, Ending, PaymentTrace]:
         display = self._display
         trace = self._recording.trace
@@ -305,6 +305,13 @@ class _Run:
                 await market.rent(len(self._epochs))
                 share_loan = DemoShareLoan(opened, actors)
             replaying = display.task("replaying, hour by hour", len(self._epochs))
+
+            def on_epoch(snapshot: Snapshot) -> None:
+                display.step(replaying, _note(snapshot))
+                if snapshot.epoch == self._epochs[-1] - 1:
+                    # One core is idle at the end, while the services finish and stop.
+                    meanwhile.submit(import_module, "matplotlib.figure")
+
             scenario = DemoScenario(
                 opened=opened,
                 chain=actors.chain,
@@ -315,7 +322,7 @@ class _Run:
                 share_loan=share_loan,
                 epochs=self._epochs,
                 samples=trace.samples,
-                on_epoch=lambda snapshot: display.step(replaying, _note(snapshot)),
+                on_epoch=on_epoch,
             )
             await scenario.replay()
             await asyncio.to_thread(stack.stop)

@@ -67,7 +67,7 @@ _PAYMENTS_A_CHECKPOINT = 10
 payment takes up to two transactions."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
-_POLL_SECONDS = 0.025
+_POLL_SECONDS = 0.015
 _NUDGE_SECONDS = 20
 _SAMPLES_A_SECOND = 3_000
 """The slowest expected rate at which reporters process samples. Timeouts are derived from it."""
@@ -182,14 +182,12 @@ class DemoScenario:
             # Sales by voucher fill the two pauses: while the agents wake up, and during `_pay_for`.
             early = len(by_voucher) // 2
             async with (
-                _meanwhile(self.customers.buy(by_voucher[:early])),
                 _meanwhile(self._sell_by_x402(by_x402)) as selling,
+                _meanwhile(self.customers.buy(by_voucher[:early])),
             ):
                 await self._kept(partial(self._until_final, epoch, selling))
                 statements = await self.market.statements(epoch) if self.market else []
                 async with _meanwhile(self.customers.buy(by_voucher[early:])):
-                    # Sales by x402 save checkpoints, during which this task must send nothing.
-                    await selling
                     await self._pay_for(epoch, statements)
             await self.chain.checkpoint(_BLOCKS_ON_TOP)
         self.final_cost_usd6, _ = await self.chain.retry(

@@ -33,7 +33,7 @@ _PATIENCE_SECONDS = 60.0
 Answer = TypeVar("Answer")
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Sent:
     """A transaction that a crash could still lose. `at` is the time of its block."""
 
@@ -42,6 +42,7 @@ class _Sent:
     to: Address | None
     data: bytes
     at: int
+    is_in_flight: bool = True
 
 
 class Node(Protocol):
@@ -125,7 +126,10 @@ class LocalChain:
         self._nonces[signer.address] = sent.signed.nonce + 1
         # Kept before it is sent, because the node can lose it at any time afterwards.
         self._unsaved.append(sent)
-        return await self.retry(lambda: self._mined(sent))
+        try:
+            return await self.retry(lambda: self._mined(sent))
+        finally:
+            sent.is_in_flight = False
 
     async def call(
         self, signer: Signer, contract: Contract, function: str, *arguments: object
@@ -134,10 +138,11 @@ class LocalChain:
         return await self.send(signer, contract.address, contract.encode(function, *arguments))
 
     async def checkpoint(self, blocks: int = 0) -> None:
-        """Save a checkpoint, then mine `blocks` empty blocks. Do not call this during a `send`."""
+        """Save a checkpoint, then mine `blocks` empty blocks."""
 
         async def keep() -> None:
-            unsaved = list(self._unsaved)
+            # A transaction that is in flight may be mined after the checkpoint.
+            saved = [sent for sent in self._unsaved if not sent.is_in_flight]
             try:
                 await asyncio.to_thread(self.node.checkpoint)
                 await asyncio.to_thread(self.node.mine, blocks)
@@ -145,7 +150,7 @@ class LocalChain:
                 raise ChainUnavailable(self.client.node.url, str(gone)) from gone
             if self.node.generation != self._generation:
                 raise ChainUnavailable(self.client.node.url, "the node was started again")
-            del self._unsaved[: len(unsaved)]
+            self._unsaved = [sent for sent in self._unsaved if sent not in saved]
 
         async with self._saving:
             await self.retry(keep)
