@@ -128,6 +128,8 @@ def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool
         Console(stderr=True).print(escape(str(refusal)), style="bold red", highlight=False)
         return 2
     _conclude(result, output, console, is_full=is_full)
+    # Otherwise the exit collects the garbage of the chart.
+    gc.freeze()
     return 0 if result.succeeded else 1
 
 
@@ -144,7 +146,7 @@ def _named(path: Path | None) -> Iterator[None]:
 
 
 class _Run:
-    """One run of the demo. Creating it reads the traces and starts the chain."""
+    """One run of the demo. Creating it reads the traces."""
 
     def __init__(
         self,
@@ -175,19 +177,14 @@ class _Run:
             self._plan = plan_requests(requests, len(self._epochs), options.an_hour)
         display.step(task, f"{len(trace.series):,} GPUs, {len(self._plan.requests):,} requests")
 
-        task = display.task("starting the chain", 1)
-        ensure_anvil(display.say)
+        anvil_port, port, upstream_port = free_ports(3)
         self._anvil = JournaledAnvil(
-            free_ports(1)[0],
+            anvil_port,
             workspace.state / "anvil.json",
             workspace.logs / "anvil.log",
             genesis_time=self._anchor - SET_UP_SECONDS - OFFERING_SECONDS,
             confirmations=CONFIRMATIONS,
         )
-        self._anvil.start()
-        supervisor.add(self._anvil)
-        display.step(task, "anvil")
-        port, upstream_port = free_ports(2)
         fleet = workspace.state / "fleet.json"
         self._gateway = GatewayOptions(
             port,
@@ -204,6 +201,7 @@ class _Run:
         postgres = Postgres(workspace.state / "postgres")
         migration = partial(migrate, launcher, workspace.logs)
         with postgres.starting(self._supervisor, DATABASES, migration, is_disposable=True):
+            self._start_chain()
             opened = run_stopped_by_signals(self._open())
         stack = ServiceProcesses(
             self._supervisor,
@@ -237,6 +235,13 @@ class _Run:
             restarts=dict(self._supervisor.restarts),
             seconds=time.monotonic() - self._started,
         )
+
+    def _start_chain(self) -> None:
+        task = self._display.task("starting the chain", 1)
+        ensure_anvil(self._display.say)
+        self._anvil.start()
+        self._supervisor.add(self._anvil)
+        self._display.step(task, "anvil")
 
     async def _open(self) -> LocalCluster:
         ends_at = self._epochs.stop * EPOCH_SECONDS
@@ -325,7 +330,7 @@ class _Run:
                 on_epoch=on_epoch,
             )
             await scenario.replay()
-            await asyncio.to_thread(stack.stop)
+            await asyncio.to_thread(stack.kill)
             running_out = display.task("two days without income", scenario.run_out_steps)
             await scenario.run_out(lambda: display.step(running_out))
             checking = display.task("checking against the traces", 2)
