@@ -6,13 +6,17 @@ import json
 import re
 import select
 import socket
+import time
 from collections.abc import Iterable
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 from hexbytes import HexBytes
 
+from rackstream.deadline import Deadline
+
 SECONDS_TO_ANSWER: Final = 120
+_SECONDS_TO_MINE: Final = 2
 
 _HEAD: Final = (
     b"POST / HTTP/1.1\r\nHost: %b\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
@@ -41,6 +45,8 @@ class RpcConnection:
 
     def ask(self, method: str, parameters: Iterable[Any]) -> Any:
         """The complete response, with `result` or `error`."""
+        if method == "evm_revert":
+            self._wait_for_miner()
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}
         body = _ENCODER.encode(request).encode()
         self._socket.sendall(_HEAD % (self._host, len(body)) + body)
@@ -53,6 +59,17 @@ class RpcConnection:
         while len(received) < size:
             received += self._receive()
         return json.loads(received[end + 4 :])
+
+    def _wait_for_miner(self) -> None:
+        """Anvil has a receipt before it removes the transaction from its pool. After a revert in
+        between, it would mine that transaction again, and leave the next one waiting."""
+        deadline = Deadline(_SECONDS_TO_MINE)
+        while self._is_mining() and not deadline.has_passed():
+            time.sleep(0.001)
+
+    def _is_mining(self) -> bool:
+        has_pending = self.ask("txpool_status", [])["result"]["pending"] != "0x0"
+        return has_pending and self.ask("anvil_getAutomine", [])["result"]
 
     def _receive(self) -> bytes:
         if not (data := self._socket.recv(65_536)):
