@@ -146,7 +146,7 @@ def _named(path: Path | None) -> Iterator[None]:
 
 
 class _Run:
-    """One run of the demo. Creating it reads the traces."""
+    """One run of the demo. Creating it reads the traces and starts the chain."""
 
     def __init__(
         self,
@@ -177,14 +177,19 @@ class _Run:
             self._plan = plan_requests(requests, len(self._epochs), options.an_hour)
         display.step(task, f"{len(trace.series):,} GPUs, {len(self._plan.requests):,} requests")
 
-        anvil_port, port, upstream_port = free_ports(3)
+        task = display.task("starting the chain", 1)
+        ensure_anvil(display.say)
         self._anvil = JournaledAnvil(
-            anvil_port,
+            free_ports(1)[0],
             workspace.state / "anvil.json",
             workspace.logs / "anvil.log",
             genesis_time=self._anchor - SET_UP_SECONDS - OFFERING_SECONDS,
             confirmations=CONFIRMATIONS,
         )
+        self._anvil.start()
+        supervisor.add(self._anvil)
+        display.step(task, "anvil")
+        port, upstream_port = free_ports(2)
         fleet = workspace.state / "fleet.json"
         self._gateway = GatewayOptions(
             port,
@@ -201,7 +206,6 @@ class _Run:
         postgres = Postgres(workspace.state / "postgres")
         migration = partial(migrate, launcher, workspace.logs)
         with postgres.starting(self._supervisor, DATABASES, migration, is_disposable=True):
-            self._start_chain()
             opened = run_stopped_by_signals(self._open())
         stack = ServiceProcesses(
             self._supervisor,
@@ -235,13 +239,6 @@ class _Run:
             restarts=dict(self._supervisor.restarts),
             seconds=time.monotonic() - self._started,
         )
-
-    def _start_chain(self) -> None:
-        task = self._display.task("starting the chain", 1)
-        ensure_anvil(self._display.say)
-        self._anvil.start()
-        self._supervisor.add(self._anvil)
-        self._display.step(task, "anvil")
 
     async def _open(self) -> LocalCluster:
         ends_at = self._epochs.stop * EPOCH_SECONDS
