@@ -209,11 +209,6 @@ class Program:
         if self._process is not None and self.is_alive():
             self._process.terminate()
 
-    def kill(self) -> None:
-        """Send SIGKILL to the process, without waiting for it to exit."""
-        if self._process is not None and self.is_alive():
-            self._process.kill()
-
     def stop(self) -> None:
         if self._process is None:
             return
@@ -280,14 +275,12 @@ class Supervisor:
         with self._lock:
             self._services.append(service)
 
-    def release(
-        self, programs: Sequence[Program], end: Callable[[Program], None] = Program.ask_to_stop
-    ) -> None:
-        """Stop watching programs, call `end` for each, and wait until all have ended."""
+    def release(self, programs: Sequence[Program]) -> None:
+        """Stop watching programs, and stop them all at once."""
         with self._lock:
             self._services = [service for service in self._services if service not in programs]
         for program in programs:
-            end(program)
+            program.ask_to_stop()
         for program in programs:
             program.stop()
 

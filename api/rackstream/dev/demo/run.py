@@ -327,7 +327,7 @@ class _Run:
                 on_epoch=on_epoch,
             )
             await scenario.replay()
-            await asyncio.to_thread(stack.kill)
+            await asyncio.to_thread(stack.stop)
             running_out = display.task("two days without income", scenario.run_out_steps)
             await scenario.run_out(lambda: display.step(running_out))
             checking = display.task("checking against the traces", 2)

@@ -242,11 +242,6 @@ class ServiceProcesses:
         self._supervisor.release(self._programs)
         self._programs.clear()
 
-    def kill(self) -> None:
-        """Like `stop`, but without waiting for the services to finish their work."""
-        self._supervisor.release(self._programs, Program.kill)
-        self._programs.clear()
-
     def _start(self, programs: Sequence[Program]) -> None:
         with self._starting(programs):
             for program in programs:
