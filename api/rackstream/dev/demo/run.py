@@ -80,7 +80,7 @@ SET_UP_SECONDS = 1_800
 """The chain time allowed for the set-up, besides the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 40
-"""The gateway gathers x402 payments for this long, and each hour waits for them."""
+"""The gateway waits this long before it settles x402 payments, which delays every hour."""
 REPORTER_POLL_MS = 5_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
 AGENT_POLL_MS = 30
@@ -128,7 +128,7 @@ def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool
         Console(stderr=True).print(escape(str(refusal)), style="bold red", highlight=False)
         return 2
     _conclude(result, output, console, is_full=is_full)
-    # Otherwise the exit collects the garbage of the chart.
+    # This saves a slow garbage collection when Python exits.
     gc.freeze()
     return 0 if result.succeeded else 1
 

@@ -63,8 +63,8 @@ blocks than this between two checkpoints, so a crash cannot undo a final collect
 _BLOCKS_ON_TOP = 6
 """The number of empty blocks mined after each hour, to make the gateway's collections final."""
 _PAYMENTS_A_CHECKPOINT = 10
-"""The number of x402 payments between two checkpoints. It bounds the blocks mined in between: each
-payment takes up to two transactions."""
+"""The number of x402 payments between two checkpoints. It limits the blocks mined in between:
+each payment takes up to two transactions, besides those of the hour's pay-out."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.015

@@ -11,8 +11,9 @@ passes the same `Call` to `advance` until it is mined. Each time, the sender tak
    transaction only if the node still holds the old one, or if the node demands a higher fee.
 3. If no transaction has the account's next nonce, one is signed, stored and sent. This step also
    retries a call if its earlier transaction reverted, lost its nonce to another transaction, or is
-   stuck behind a nonce gap. A call that was just mined is not signed again until all nodes have its
-   block. A lagging node could hide the call's effect, and so make the caller repeat it.
+   stuck behind a nonce gap. A call that was just mined is not signed again until its outcome is
+   recorded and all nodes have its block. A lagging node could hide the call's effect, and so make
+   the caller repeat it.
 
 Because transactions are sent one at a time, this process never leaves a gap in the nonces. If the
 service changes its account, the old transactions stay stored under the old account.
