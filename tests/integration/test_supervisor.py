@@ -60,6 +60,16 @@ def test_free_ports__several_calls__differ_and_are_free():
     assert not any(is_listening(port) for port in ports)
 
 
+def test_free_ports__given_to_another_process__is_skipped_but_takes_a_server(monkeypatch):
+    (port,) = free_ports(1)
+    # A second process knows nothing of the first, and can draw the same port.
+    monkeypatch.setattr("rackstream.kit.processes._given_ports", set())
+    monkeypatch.setattr("rackstream.kit.processes._QUIET_PORTS", [port] * 101)
+    assert port not in free_ports(1)
+    with socket.create_server(("127.0.0.1", port)):
+        assert is_listening(port)
+
+
 def test_require_free__somebody_listens__refused_with_port_and_remedy():
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))

@@ -18,6 +18,7 @@ import sys
 import threading
 import time
 import urllib.request
+from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -40,6 +41,9 @@ DEATHS_WITHIN_SECONDS = 60.0
 # This range is below the ephemeral ports of Linux, macOS and Windows.
 _QUIET_PORTS = range(10_000, 20_000)
 _given_ports: set[int] = set()
+# The file descriptors that reserve ports, oldest first.
+_reservations: deque[int] = deque()
+_MAX_RESERVATIONS = 32
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
@@ -75,14 +79,29 @@ class Service(Protocol):
 def free_ports(count: int) -> list[int]:
     """Return `count` free ports outside the range that outgoing connections use.
 
-    No port is returned twice. A port that was returned earlier may still look free, because its
-    server has not started yet.
+    A port looks free until its server has started. So no port is returned twice, and the newest
+    ones are reserved against other processes that call this function.
     """
     unused = [port for port in _QUIET_PORTS if port not in _given_ports]
     candidates = random.SystemRandom().sample(unused, count + 100)
-    ports = list(islice(filter(is_free, candidates), count))
+    reserved = (port for port in candidates if is_free(port) and _reserve(port))
+    ports = list(islice(reserved, count))
     _given_ports.update(ports)
     return ports
+
+
+def _reserve(port: int) -> bool:
+    """Reserve a TCP port by holding the UDP port of that number, which hinders no TCP server.
+    Return False if another process holds it."""
+    with socket.socket(type=socket.SOCK_DGRAM) as holder:
+        try:
+            holder.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        _reservations.append(holder.detach())
+    if len(_reservations) > _MAX_RESERVATIONS:
+        os.close(_reservations.popleft())
+    return True
 
 
 def is_free(port: int, host: str = "127.0.0.1") -> bool:
