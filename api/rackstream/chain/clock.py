@@ -17,7 +17,7 @@ from rackstream.errors import ChainUnavailable, WrongChain, reason_of
 from rackstream.http_client import login_header
 from rackstream.proxies import proxy_for
 
-CACHE_SECONDS = 0.075
+CACHE_SECONDS = 0.025
 # A local node responds within milliseconds. The caller may be an event loop, for which an old time
 # is better than a long blocking call.
 TIMEOUT_SECONDS = 1.0

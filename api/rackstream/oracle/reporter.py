@@ -412,7 +412,7 @@ class Reporter:
         gather = poll / 2
         if self._settings.uses_chain_clock:
             # A simulated hour can pass within a second.
-            gather = min(gather, 0.02)
+            gather = min(gather, 0.005)
         loops: dict[str, Loop] = {
             "signers": self._check_signers,
             "watch": lambda: self._watch.run(self._settings.poll_seconds),

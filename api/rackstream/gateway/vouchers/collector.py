@@ -153,12 +153,13 @@ class Collector:
         self._unpayable: set[tuple[Address, Address]] = set()
 
     async def run(self) -> None:
+        local_pause = min(_POLL_SECONDS, self.interval_seconds)
         while True:
             try:
                 if await self.step():
                     await self._until_due()
                 else:
-                    await asyncio.sleep(self.client.pace(_POLL_SECONDS))
+                    await asyncio.sleep(self.client.pace(local_pause))
             except Unavailable as error:
                 _log.warning("collecting is delayed", reason=error.message)
                 await asyncio.sleep(PAUSE_SECONDS)
