@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import IncomeKind, MeterReading
-from rackstream.dev.demo.scenario import DemoScenario
+from rackstream.dev.demo.scenario import CONFIRMATIONS, DemoScenario
 from rackstream.dev.localnet import dev_accounts as actors
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster, gpus_at_once
-from rackstream.dev.localnet.customers.inference import InferenceCustomers
+from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers, bill_usd6
 from rackstream.dev.localnet.customers.request_plan import RequestPlan
 from rackstream.dev.localnet.local_chain import LocalChain
@@ -49,6 +50,7 @@ def opened() -> LocalCluster:
             share=place,
             waterfall=place,
             stablecoin=place,
+            settler=place,
             financing=SimpleNamespace(
                 offering=place, vehicle=place, facility=place, principal_usd6=0, steps=()
             ),
@@ -85,6 +87,49 @@ async def test_agenda__a_trace_of_any_length__in_order_and_covered(epochs):
         balances[sender] -= int.from_bytes(data[-32:], "big")
         assert balances[sender] >= 0
     assert len(ledger.sent) == len(trades) == 3
+
+
+class UnsavedPayment(Ledger):
+    """A chain on which the gateway's last payment is mined after each look that finds it open."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.node = SimpleNamespace(generation=1)
+        self.is_mined = self.is_saved = False
+        self.empty_blocks: list[int] = []
+
+    async def open_usd6(self, _: Address) -> int:
+        was_mined = self.is_mined
+        self.is_mined = True
+        return 0 if was_mined else 400_590
+
+    async def checkpoint(self, blocks: int = 0) -> None:
+        """The first attempt to save the payment meets a crash, which undoes the payment."""
+        if self.is_mined and self.node.generation == 1:
+            self.node.generation += 1
+            self.is_mined = False
+        self.is_saved = self.is_mined
+        self.empty_blocks.append(blocks)
+
+
+async def collected() -> UnsavedPayment:
+    chain = UnsavedPayment()
+    demo = scenario(1, chain)
+    chain.client.nonce_of = AsyncMock(return_value=7)
+    demo.stablecoin = SimpleNamespace(balance_of=chain.open_usd6)
+    demo.customers = AsyncMock(**{"charged.return_value": Charged(5, 5)})
+    demo.customers.receipts.return_value = []
+    await demo._collect()
+    return chain
+
+
+async def test_collect__node_dies_after_the_last_payment__waits_until_it_is_saved():
+    assert (await collected()).is_saved
+
+
+async def test_collect__confirming__no_payment_gets_final_between_two_checkpoints():
+    empty_blocks = (await collected()).empty_blocks
+    assert max(empty_blocks) < CONFIRMATIONS <= sum(empty_blocks)
 
 
 @pytest.mark.parametrize(("until_ms", "count"), [(1, 2), (20, 2), (21, 3), (99, 3)])

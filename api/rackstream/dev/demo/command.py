@@ -26,8 +26,13 @@ from rackstream.types import UINT32_MAX
 
 DEFAULT_OUTPUT = Path("out/demo")
 
-_KEEP_FREED_MEMORY = {"MALLOC_TRIM_THRESHOLD_": str(2**26), "MALLOC_MMAP_THRESHOLD_": str(2**25)}
-"""Makes glibc reuse the services' large buffers. Getting them anew each hour costs page faults."""
+_SAVE_CPU = {
+    # glibc reuses the services' large buffers. Getting them anew each hour costs page faults.
+    "MALLOC_TRIM_THRESHOLD_": str(2**26),
+    "MALLOC_MMAP_THRESHOLD_": str(2**25),
+    # numpy starts no threads, which would spin while they wait for work.
+    "OPENBLAS_NUM_THREADS": "1",
+}
 
 
 @click.command()
@@ -96,7 +101,7 @@ def cli(
 
     from rackstream.dev.localnet.launcher import Launcher
 
-    for name, value in _KEEP_FREED_MEMORY.items():
+    for name, value in _SAVE_CPU.items():
         os.environ.setdefault(name, value)
     # The launcher imports the services' code while this process imports its own.
     launcher = context.with_resource(Launcher())

@@ -4,7 +4,7 @@
 2. Start anvil and PostgreSQL, offer a cluster's shares and take it live.
 3. Start reporters, agents, a model server and a gateway. Replay the traces epoch by epoch. Then
    advance the time until all of the holders' income has been paid out.
-4. Stop all processes and check the equations. Write the result files, and print an overview.
+4. Check the equations, stop all processes, write the result files, and print an overview.
 
 The exit status is 0 if all equations hold, and 1 if one fails or a process keeps dying. It is 2 for
 invalid input, and 130 after an interrupt.
@@ -12,7 +12,6 @@ invalid input, and 130 after an interrupt.
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import time
 from collections.abc import Iterator
@@ -83,7 +82,7 @@ SERVICE_POLL_MS = 40
 """The gateway waits this long before it settles x402 payments, which delays every hour."""
 REPORTER_POLL_MS = 5_000
 """Reporters hardly need to poll: batches, proposals and requests make them read the chain."""
-AGENT_POLL_MS = 30
+AGENT_POLL_MS = 15
 """Each hour's report waits until the agents have seen the clock's jump."""
 COLLECT_SECONDS = 0.25
 
@@ -122,12 +121,21 @@ def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool
     try:
         with long_command(), claimed(workspace), display.progress:
             clear(workspace.logs)
-            with clearing(workspace.state), Supervisor(display.say) as supervisor:
-                result = _Run(options, workspace, supervisor, display).run(launcher)
+            with (
+                clearing(workspace.state),
+                ThreadPoolExecutor(1) as meanwhile,
+                Supervisor(display.say) as supervisor,
+            ):
+                result = _Run(options, workspace, supervisor, display).run(launcher, meanwhile)
+                # The files are written while the last processes stop.
+                writing = meanwhile.submit(_write_files, result, output)
+            files = writing.result()
     except _Refused as refusal:
         Console(stderr=True).print(escape(str(refusal)), style="bold red", highlight=False)
         return 2
-    _conclude(result, output, console, is_full=is_full)
+    if is_full:
+        print_report(result, console)
+    print_overview(result, files, console)
     # This saves a slow garbage collection when Python exits.
     gc.freeze()
     return 0 if result.succeeded else 1
@@ -199,7 +207,7 @@ class _Run:
             collect_seconds=COLLECT_SECONDS,
         )
 
-    def run(self, launcher: Launcher) -> DemoResult:
+    def run(self, launcher: Launcher, meanwhile: Executor) -> DemoResult:
         workspace = self._workspace
         trace = self._recording.trace
         epochs = self._epochs
@@ -221,14 +229,13 @@ class _Run:
         )
         self._start_services(stack, opened)
         # One core is idle in the first hour, while the agents start.
-        with ThreadPoolExecutor(1) as meanwhile:
-            expected = meanwhile.submit(
-                expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
-            )
-            # These objects live until the end, so the garbage collector can skip them.
-            gc.freeze()
-            performance = self._perform(stack, opened, meanwhile)
-            scenario, end, way = run_stopped_by_signals(performance, uvloop.new_event_loop)
+        expected = meanwhile.submit(
+            expected_figures, trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS
+        )
+        # These objects live until the end, so the garbage collector can skip them.
+        gc.freeze()
+        performance = self._perform(stack, opened, meanwhile)
+        scenario, end, way = run_stopped_by_signals(performance, uvloop.new_event_loop)
         return DemoResult(
             scenario=scenario,
             trace=trace,
@@ -271,10 +278,8 @@ class _Run:
 
     def _start_services(self, stack: ServiceProcesses, opened: LocalCluster) -> None:
         display = self._display
-        telemetry = self._recording.telemetry(opened)
-        if telemetry.trace is not None:
-            parsed = save_parsed(self._recording.trace, self._workspace.state)
-            telemetry = replace(telemetry, trace=parsed)
+        parsed = save_parsed(self._recording.trace, self._workspace.state)
+        telemetry = replace(self._recording.telemetry(opened), trace=parsed)
         task = display.task("starting the services", 3)
         with stack.starting_gateway(self._gateway, None):
             stack.start_reporters()
@@ -311,7 +316,7 @@ class _Run:
             def on_epoch(snapshot: Snapshot) -> None:
                 display.step(replaying, _note(snapshot))
                 if snapshot.epoch == self._epochs[-1] - 1:
-                    # One core is idle at the end, while the services finish and stop.
+                    # One core is idle at the end, while the gateway finishes its payments.
                     meanwhile.submit(import_module, "matplotlib.figure")
 
             scenario = DemoScenario(
@@ -326,8 +331,7 @@ class _Run:
                 samples=trace.samples,
                 on_epoch=on_epoch,
             )
-            await scenario.replay()
-            await asyncio.to_thread(stack.stop)
+            await scenario.replay(stack.stop_measuring)
             running_out = display.task("two days without income", scenario.run_out_steps)
             await scenario.run_out(lambda: display.step(running_out))
             checking = display.task("checking against the traces", 2)
@@ -356,7 +360,7 @@ def _note(snapshot: Snapshot) -> str:
     )
 
 
-def _conclude(result: DemoResult, output: Path, console: Console, *, is_full: bool) -> None:
+def _write_files(result: DemoResult, output: Path) -> dict[str, Path]:
     from rackstream.dev.demo.chart import draw
 
     files = {
@@ -367,6 +371,4 @@ def _conclude(result: DemoResult, output: Path, console: Console, *, is_full: bo
     draw(result, files["picture"])
     write_summary(result, files["summary"])
     write_report(result, files["report"])
-    if is_full:
-        print_report(result, console)
-    print_overview(result, files, console)
+    return files

@@ -20,8 +20,8 @@ The chain's node can die at any time and restart from its newest checkpoint. Rep
 payments (valid for a minute) have deadlines, so they are saved in a checkpoint before the clock
 moves on. Extra blocks after each hour make collections final for the gateway.
 
-After the last epoch the scenario waits until everything is on chain. Then the services stop, and
-two days pass in which the stream runs out and all holders and lenders claim.
+While the last epoch is reported, the scenario waits until all payments are on chain. Then reporters
+and agents stop. Two days pass, in which the stream runs out and all holders and lenders claim.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -167,29 +167,32 @@ class DemoScenario:
             lambda at, words: self.financing_steps.append((at, words)),
         )
         self._agenda = self._planned()
+        self._voucher_sales = AsyncExitStack()
 
     # -- steps ------------------------------------------------------------------------------------
 
-    async def replay(self) -> None:
-        """Replay all epochs. Raises ScenarioFailure if one does not become final in time."""
-        by_x402, by_voucher = self._purchases(0)
-        async with _meanwhile(self.customers.buy(by_voucher)):
+    async def replay(self, stop_measuring: Callable[[], None]) -> None:
+        """Replay all epochs. Raises ScenarioFailure if one does not become final in time.
+
+        `stop_measuring` must stop the reporters and agents, so that no later hour is reported.
+        """
+        async with self._voucher_sales:
+            by_x402, by_voucher = self._purchases(0)
+            await self._start_voucher_sales(by_voucher)
             await self._sell_by_x402(by_x402)
-        for number, epoch in enumerate(self.epochs):
-            await self._perform_until(epoch_end(Epoch(epoch)))
-            await self._kept(partial(self.chain.move_to, epoch_end(Epoch(epoch)) + 1))
-            by_x402, by_voucher = self._purchases(number + 1)
-            # Sales by voucher fill the two pauses: while the agents wake up, and during `_pay_for`.
-            early = len(by_voucher) // 2
-            async with (
-                _meanwhile(self._sell_by_x402(by_x402)) as selling,
-                _meanwhile(self.customers.buy(by_voucher[:early])),
-            ):
-                await self._kept(partial(self._until_final, epoch, selling))
-                statements = await self.market.statements(epoch) if self.market else []
-                async with _meanwhile(self.customers.buy(by_voucher[early:])):
+            for next_hour, epoch in enumerate(self.epochs[:-1], 1):
+                by_x402, by_voucher = self._purchases(next_hour)
+                await self._advance_to(epoch_end(Epoch(epoch)) + 1)
+                async with _meanwhile(self._sell_by_x402(by_x402)) as selling:
+                    statements = await self._measure(epoch, selling)
+                    await self._start_voucher_sales(by_voucher)
                     await self._pay_for(epoch, statements)
-            await self.chain.checkpoint(_BLOCKS_ON_TOP)
+        last = self.epochs[-1]
+        await self._advance_to(epoch_end(Epoch(last)) + 1)
+        async with _meanwhile(self._collect()) as collecting:
+            statements = await self._measure(last, collecting)
+            await asyncio.to_thread(stop_measuring)
+        await self._pay_for(last, statements)
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
         )
@@ -201,13 +204,12 @@ class DemoScenario:
         """Let two days without income pass until the stream has run out, then claim everything."""
         ended_at = await self.chain.now()
         for step in range(RUN_OUT_STEP_SECONDS, RUN_OUT_SECONDS + 1, RUN_OUT_STEP_SECONDS):
-            await self._perform_until(ended_at + step)
-            await self.chain.move_to(ended_at + step)
+            await self._advance_to(ended_at + step)
             if self.share_loan is not None:
                 await self.share_loan.collect()
             await self._look(None)
             on_step()
-        await self._kept(partial(self.chain.move_to, ended_at + RUN_OUT_SECONDS))
+        await self._advance_to(self.snapshots[-1].at)
         for holder in dev_accounts.HOLDERS:
             await self._claim(holder)
         await self._financiers.pay_out()
@@ -224,10 +226,21 @@ class DemoScenario:
             return [holder.address, self.share_loan.wallet]
         return [holder.address]
 
+    async def _advance_to(self, at: int) -> None:
+        """Carry out the acts planned before the Unix second `at`, and move the clock there. A
+        crash of the node cannot take the clock back behind `at`."""
+        await self._perform_until(at)
+        await self._kept(partial(self.chain.move_to, at))
+
+    async def _measure(self, epoch: int, paying: asyncio.Task[None]) -> list[AgreedStatement]:
+        """Wait for the report of an ended epoch, and return the statements of its leases."""
+        # The agents need a moment to see the new time, so these blocks delay nothing.
+        await self.chain.checkpoint(_BLOCKS_ON_TOP)
+        await self._kept(partial(self._until_final, epoch, paying))
+        return await self.market.statements(epoch) if self.market else []
+
     async def _pay_for(self, epoch: int, statements: Sequence[AgreedStatement]) -> None:
         """Carry out steps 4 to 8 for a final epoch."""
-        if epoch == self.epochs[-1]:
-            await self._until_collected()
         if self.market is None:
             await self.lease_customers.pay(await self._reading())
         else:
@@ -242,11 +255,16 @@ class DemoScenario:
 
     def _purchases(self, hour: int) -> tuple[list[Purchase], list[Purchase]]:
         """Split an hour's requests into those paid by x402 and those paid by voucher."""
-        requests = self.plan.hours[hour] if hour < len(self.epochs) else ()
-        purchases = self.customers.assign(requests)
+        purchases = self.customers.assign(self.plan.hours[hour])
         by_x402 = [purchase for purchase in purchases if purchase.is_x402]
         by_voucher = [purchase for purchase in purchases if not purchase.is_x402]
         return by_x402, by_voucher
+
+    async def _start_voucher_sales(self, purchases: Sequence[Purchase]) -> None:
+        """Wait for the previous hour's sales by voucher, and start these in the background.
+        Vouchers outlast a jump of the clock, so the next hour need not wait for them."""
+        await self._voucher_sales.aclose()
+        await self._voucher_sales.enter_async_context(_meanwhile(self.customers.buy(purchases)))
 
     async def _sell_by_x402(self, purchases: Sequence[Purchase]) -> None:
         await self.customers.wait_for_gateway_clock()
@@ -266,10 +284,10 @@ class DemoScenario:
                 return
 
     async def _confirm(self) -> None:
-        """Save a checkpoint, mine empty blocks to confirm transactions, and save another
-        checkpoint."""
-        await self.chain.checkpoint(CONFIRMATIONS)
-        await self.chain.checkpoint()
+        """Mine empty blocks that confirm the gateway's transactions. They come in two halves, so
+        that a transaction is saved before it is final."""
+        for _ in range(2):
+            await self.chain.checkpoint(CONFIRMATIONS // 2)
 
     # -- acts -------------------------------------------------------------------------------------
 
@@ -351,6 +369,10 @@ class DemoScenario:
     async def _is_used(self, auth: Authorization) -> bool:
         return await self.chain.retry(lambda: self.stablecoin.is_used(auth.payer, auth.nonce))
 
+    async def _collect(self) -> None:
+        """Wait until the gateway's last transactions are mined, and save them in a checkpoint."""
+        await self._kept(self._until_collected)
+
     async def _until_collected(self) -> None:
         """Wait until all vouchers are collected, the usage of all x402 payments is reported, and
         all receipts have proofs."""
@@ -385,11 +407,11 @@ class DemoScenario:
 
     # -- reading ----------------------------------------------------------------------------------
 
-    async def _until_final(self, epoch: int, selling: asyncio.Task[None]) -> None:
+    async def _until_final(self, epoch: int, paying: asyncio.Task[None]) -> None:
         """Move the clock past the end of `epoch` and wait until its figures are final.
 
         A proposer may be dead, so the clock keeps advancing, to give the next reporter its turn.
-        These further advances wait until the task `selling` has ended, because they would make its
+        These further advances wait until the task `paying` has ended, because they would make its
         payments expire. The clock also pauses just before the agents' deadline, so that a slow
         machine loses no samples.
         """
@@ -402,15 +424,15 @@ class DemoScenario:
         await self.chain.move_to(ended)
         nudge_at = started + patience
         while (await self._reading()).epoch < epoch:
-            if selling.done():
-                selling.result()
+            if paying.done():
+                paying.result()
             now = time.monotonic()
             if giving_up.has_passed():
                 raise ScenarioFailure(
                     f"epoch {epoch} did not become final within {now - started:.0f} seconds:"
                     " see the reporters' logs"
                 )
-            if now > nudge_at and selling.done():
+            if now > nudge_at and paying.done():
                 # A restarted node's clock can be back before the end of the epoch.
                 at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
                 is_closing = closing.has_passed()

@@ -9,10 +9,8 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from rackstream.chain.deployments import load as load_record
@@ -181,6 +179,7 @@ class ServiceProcesses:
         self._reporter_poll_ms = reporter_poll_ms or poll_ms
         self._agent_poll_ms = agent_poll_ms or poll_ms
         self._programs: list[Program] = []
+        self._measuring: list[Program] = []
         (self._admissions_port,) = free_ports(1)
         self.admissions_url = f"http://{HOST}:{self._admissions_port}"
         self.admissions_token = workspace.state / "admissions.token"
@@ -188,6 +187,7 @@ class ServiceProcesses:
     def start_reporters(self) -> None:
         """Start the reporters, and wait until they work. Raises ProcessFailure."""
         programs = [self._reporter(endpoint) for endpoint in self.reporters]
+        self._measuring += programs
         with self._starting(programs):
             for program, endpoint in zip(programs, self.reporters, strict=True):
                 self._until_working(program, endpoint.url)
@@ -214,9 +214,11 @@ class ServiceProcesses:
 
     def start_agents(self, cluster: Telemetry) -> None:
         """Send a cluster's GPU manifest to the reporters, then start the cluster's agents."""
-        with ThreadPoolExecutor(len(self.reporters)) as pool:
-            list(pool.map(partial(self._give_manifest, gpus=cluster.gpus), self.reporters))
-        self._start([self._agent(number, cluster) for number in range(len(cluster.agents))])
+        for endpoint in self.reporters:
+            self._give_manifest(endpoint, cluster.gpus)
+        programs = [self._agent(number, cluster) for number in range(len(cluster.agents))]
+        self._measuring += programs
+        self._start(programs)
 
     def start_keeper(self, interval_seconds: int) -> None:
         """Start a keeper that distributes even tiny amounts at this interval. Raises
@@ -237,6 +239,10 @@ class ServiceProcesses:
         }
         account = Account(dev_accounts.KYC_PROVIDER, "admissions")
         self._start([self._service("admissions", account, values)])
+
+    def stop_measuring(self) -> None:
+        """Stop the reporters and agents. The other services keep running."""
+        self._supervisor.release(self._measuring)
 
     def stop(self) -> None:
         self._supervisor.release(self._programs)

@@ -11,12 +11,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 import httpx
 
 from rackstream.chain.clock import CACHE_SECONDS
+from rackstream.chain.contracts import InferencePayments
 from rackstream.client.chat import RECEIPT_HEADER
 from rackstream.client.transport import AsyncPayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
@@ -221,14 +222,18 @@ class InferenceCustomers:
         return self._exact.taken
 
     async def charged(self) -> Charged:
-        """Ask the gateway for the spent and collected totals of all channels. Raises
+        """Ask the gateway what all channels have spent, and the chain what was collected from
+        them. The gateway may not have noticed yet that a crash undid a collection. Raises
         ProcessFailure."""
+        payments = InferencePayments(self.chain.client, self.opened.payments)
+        gateway = dev_accounts.GATEWAY.address
         spent = collected = 0
         for customer, session in zip(dev_accounts.DEPOSITORS, self._sessions, strict=True):
             path = f"/v1/channels/{customer.address}/{session.address}"
             told = (await self._get(path)).json()
             spent += int(told["spentUsd6"])
-            collected += int(told["collectedUsd6"])
+            read_channel = partial(payments.channel, customer.address, session.address, gateway)
+            collected += (await self.chain.retry(read_channel)).collected_usd6
         return Charged(spent, collected)
 
     async def receipts(self) -> list[ProvenReceipt]:
