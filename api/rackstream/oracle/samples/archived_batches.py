@@ -72,8 +72,8 @@ class ArchivedBatches(BatchStore):
 
     async def is_removed(self, cluster_id: ClusterId, epoch: Epoch) -> bool:
         """Whether this epoch's batches have left the database, by archiving or deletion."""
-        files = await self._history.archived(cluster_id, [epoch])
-        return bool(files) or epoch < (await self._history.of(cluster_id)).deleted_until
+        files, kept_since = await self._history.removed(cluster_id, [epoch])
+        return bool(files) or epoch < kept_since
 
     async def _files(
         self, cluster_id: ClusterId, from_ms: int, until_ms: int
@@ -81,8 +81,8 @@ class ArchivedBatches(BatchStore):
         # An epoch's file includes its lookback.
         first = epoch_at_ms(from_ms + LOOKBACK_MS)
         last = epoch_at_ms(until_ms - 1)
-        files = await self._history.archived(cluster_id, range(min(first, last), last + 1))
-        kept_since = (await self._history.of(cluster_id)).deleted_until
+        epochs = range(min(first, last), last + 1)
+        files, kept_since = await self._history.removed(cluster_id, epochs)
         deletable_since = self._history.since_ms // EPOCH_MS
         deleted_epochs = range(max(first, deletable_since), min(last + 1, kept_since))
         if deleted_epochs:

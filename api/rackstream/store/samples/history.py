@@ -82,6 +82,13 @@ class ArchivedShard(NamedTuple):
     checksum: bytes
 
 
+class Removed(NamedTuple):
+    """The archived files of some epochs, and the cluster's first epoch that is not deleted."""
+
+    files: list[ArchivedShard]
+    deleted_until: int
+
+
 class HistoryStore:
     def __init__(self, database: Database, since_ms: int) -> None:
         self._database = database
@@ -92,13 +99,22 @@ class HistoryStore:
         rows = await self._database.fetch(query, cluster=cluster_id)
         return History(*rows[0]) if rows else History()
 
-    async def archived(self, cluster_id: ClusterId, epochs: Collection[int]) -> list[ArchivedShard]:
+    async def removed(self, cluster_id: ClusterId, epochs: Collection[int]) -> Removed:
+        """Read what has left the database. Every read of samples needs this, so it is one query."""
         query = """
-            select epoch, shard, sample_count, checksum from archived_shards
-            where cluster_id = %(cluster)s and epoch = any(%(epochs)s::bigint[]) order by 1, 2
+            select coalesce(deleted_until, 0), epoch, shard, sample_count, checksum
+            from (select) one_row
+            left join histories on histories.cluster_id = %(cluster)s
+            left join archived_shards files
+                on files.cluster_id = %(cluster)s and epoch = any(%(epochs)s::bigint[])
+            order by epoch, shard
         """
         rows = await self._database.fetch(query, cluster=cluster_id, epochs=list(epochs))
-        return [ArchivedShard(*row) for row in rows]
+        files = [ArchivedShard(epoch, *rest) for _, epoch, *rest in rows if epoch is not None]
+        return Removed(files, deleted_until=rows[0][0])
+
+    async def archived(self, cluster_id: ClusterId, epochs: Collection[int]) -> list[ArchivedShard]:
+        return (await self.removed(cluster_id, epochs)).files
 
     async def removable(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, int]:
         """Count an epoch's samples that archiving would remove from the database, by shard."""
