@@ -114,9 +114,8 @@ class DemoMarket:
             await self._chain.call(operator, self.contract, "place", number + 1, ids, b"")
         await self._chain.checkpoint()
 
-    async def statements(self, epoch: int) -> list[AgreedStatement]:
+    async def statements(self, leases: Sequence[GpuLease], epoch: int) -> list[AgreedStatement]:
         """Fetch each lease's statement of missing GPU time for a final hour. Raises NoStatement."""
-        leases = await self._chain.retry(self.leases)
         until_epoch = Epoch(epoch + 1)
         return await asyncio.gather(*(self._statement(lease, until_epoch) for lease in leases))
 

@@ -29,7 +29,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -167,7 +167,6 @@ class DemoScenario:
             lambda at, words: self.financing_steps.append((at, words)),
         )
         self._agenda = self._planned()
-        self._voucher_sales = AsyncExitStack()
 
     # -- steps ------------------------------------------------------------------------------------
 
@@ -176,17 +175,12 @@ class DemoScenario:
 
         `stop_measuring` must stop the reporters and agents, so that no later hour is reported.
         """
-        async with self._voucher_sales:
-            by_x402, by_voucher = self._purchases(0)
-            await self._start_voucher_sales(by_voucher)
-            await self._sell_by_x402(by_x402)
-            for next_hour, epoch in enumerate(self.epochs[:-1], 1):
-                by_x402, by_voucher = self._purchases(next_hour)
-                await self._advance_to(epoch_end(Epoch(epoch)) + 1)
-                async with _meanwhile(self._sell_by_x402(by_x402)) as selling:
-                    statements = await self._measure(epoch, selling)
-                    await self._start_voucher_sales(by_voucher)
-                    await self._pay_for(epoch, statements)
+        await self._sell(0)
+        for next_hour, epoch in enumerate(self.epochs[:-1], 1):
+            await self._advance_to(epoch_end(Epoch(epoch)) + 1)
+            async with _meanwhile(self._sell(next_hour)) as selling:
+                statements = await self._measure(epoch, selling)
+                await self._pay_for(epoch, statements)
         last = self.epochs[-1]
         await self._advance_to(epoch_end(Epoch(last)) + 1)
         async with _meanwhile(self._collect()) as collecting:
@@ -234,10 +228,11 @@ class DemoScenario:
 
     async def _measure(self, epoch: int, paying: asyncio.Task[None]) -> list[AgreedStatement]:
         """Wait for the report of an ended epoch, and return the statements of its leases."""
-        # The agents need a moment to see the new time, so these blocks delay nothing.
+        # The agents need a moment to see the new time, so these two steps delay nothing.
         await self.chain.checkpoint(_BLOCKS_ON_TOP)
+        leases = await self.chain.retry(self.market.leases) if self.market else []
         await self._kept(partial(self._until_final, epoch, paying))
-        return await self.market.statements(epoch) if self.market else []
+        return await self.market.statements(leases, epoch) if self.market else []
 
     async def _pay_for(self, epoch: int, statements: Sequence[AgreedStatement]) -> None:
         """Carry out steps 4 to 8 for a final epoch."""
@@ -253,18 +248,13 @@ class DemoScenario:
                 await self.share_loan.borrow()
         await self._look(epoch)
 
-    def _purchases(self, hour: int) -> tuple[list[Purchase], list[Purchase]]:
-        """Split an hour's requests into those paid by x402 and those paid by voucher."""
+    async def _sell(self, hour: int) -> None:
+        """Carry out step 1 for an hour of the trace, counted from 0."""
         purchases = self.customers.assign(self.plan.hours[hour])
         by_x402 = [purchase for purchase in purchases if purchase.is_x402]
         by_voucher = [purchase for purchase in purchases if not purchase.is_x402]
-        return by_x402, by_voucher
-
-    async def _start_voucher_sales(self, purchases: Sequence[Purchase]) -> None:
-        """Wait for the previous hour's sales by voucher, and start these in the background.
-        Vouchers outlast a jump of the clock, so the next hour need not wait for them."""
-        await self._voucher_sales.aclose()
-        await self._voucher_sales.enter_async_context(_meanwhile(self.customers.buy(purchases)))
+        async with _meanwhile(self.customers.buy(by_voucher)):
+            await self._sell_by_x402(by_x402)
 
     async def _sell_by_x402(self, purchases: Sequence[Purchase]) -> None:
         await self.customers.wait_for_gateway_clock()
@@ -444,7 +434,7 @@ class DemoScenario:
             await asyncio.sleep(_POLL_SECONDS)
 
     async def _look(self, epoch: int | None) -> None:
-        earned = tuple([await self._earned(holder) for holder in dev_accounts.HOLDERS])
+        earned = tuple(await asyncio.gather(*map(self._earned, dev_accounts.HOLDERS)))
         stream = await self.chain.retry(self.share.stream_state)
         now = await self.chain.now()
         snapshot = Snapshot(

@@ -108,7 +108,9 @@ class LocalChain:
         gas = _GAS_LIMIT if to else _CREATION_GAS_LIMIT
 
         async def prepare() -> _Sent:
-            nonce = await self._next_nonce(signer.address)
+            nonce, newest = await asyncio.gather(
+                self._next_nonce(signer.address), self.client.block()
+            )
             signed = sign_transaction(
                 signer,
                 Transaction(
@@ -120,7 +122,7 @@ class LocalChain:
                     fees=_FEES,
                 ),
             )
-            return _Sent(signed, signer.address, to, data, (await self.client.block()).time)
+            return _Sent(signed, signer.address, to, data, newest.time)
 
         sent = await self.retry(prepare)
         self._nonces[signer.address] = sent.signed.nonce + 1
