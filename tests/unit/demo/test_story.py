@@ -90,7 +90,7 @@ async def test_agenda__a_trace_of_any_length__in_order_and_covered(epochs):
 
 
 class UnsavedPayment(Ledger):
-    """A chain on which the gateway's last payment is mined after each look that finds it open."""
+    """A chain with one open payment. The payment is mined as soon as somebody asks about it."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -221,8 +221,8 @@ class DemoScenario:
         return [holder.address]
 
     async def _advance_to(self, at: int) -> None:
-        """Carry out the acts planned before the Unix second `at`, and move the clock there. A
-        crash of the node cannot take the clock back behind `at`."""
+        """Carry out the acts planned before the Unix second `at`, and move the clock there. The
+        new time is saved, so a crash of the node cannot undo it."""
         await self._perform_until(at)
         await self._kept(partial(self.chain.move_to, at))
 

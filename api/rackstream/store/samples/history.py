@@ -100,7 +100,8 @@ class HistoryStore:
         return History(*rows[0]) if rows else History()
 
     async def removed(self, cluster_id: ClusterId, epochs: Collection[int]) -> Removed:
-        """Read what has left the database. Every read of samples needs this, so it is one query."""
+        """Find archived and deleted epochs. Each read of samples needs both, so this is one
+        query."""
         query = """
             select coalesce(deleted_until, 0), epoch, shard, sample_count, checksum
             from (select) one_row
