@@ -10,7 +10,7 @@ import httpx
 import pytest
 from ape import chain
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.log_reader import LogReader
 from rackstream.errors import ChainUnavailable, NotStarted, StoreUnavailable
 from rackstream.index import chain_index
 from rackstream.index.chain_index import ChainIndex
@@ -60,7 +60,7 @@ async def _until(index: ChainIndex, name: str, least: float) -> None:
 @pytest.mark.parametrize(
     ("owner", "method", "error"),
     [
-        (ChainClient, "logs", ChainUnavailable("http://node", "no events")),
+        (LogReader, "read", ChainUnavailable("http://node", "no events")),
         (DatabaseLock, "acquire", StoreUnavailable("connection refused")),
     ],
     ids=["node", "database"],
@@ -68,7 +68,10 @@ async def _until(index: ChainIndex, name: str, least: float) -> None:
 async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
     client, deployment, database, monkeypatch, owner, method, error
 ):
+    has_failed = asyncio.Event()
+
     async def fail(*_: object, **__: object) -> None:
+        has_failed.set()
         raise error
 
     index = ChainIndex(database.url, client, lambda: deployment, depth=0, poll_seconds=0.01)
@@ -77,8 +80,14 @@ async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
         assert _metric(index, "rackstream_index_behind_blocks") == 0
 
         monkeypatch.setattr(owner, method, fail)
+        # A round that has already begun could still catch up, so wait for one that fails.
+        chain.mine(1)
+        await asyncio.wait_for(has_failed.wait(), 60)
+        stuck_at = _metric(index, "rackstream_index_block")
         chain.mine(150)
-        await _until(index, "rackstream_index_behind_blocks", 150)
+        await _until(index, "rackstream_index_behind_blocks", chain.blocks.head.number - stuck_at)
+
+        assert _metric(index, "rackstream_index_block") == stuck_at
 
 
 async def test_held_clusters__index_has_not_caught_up_yet__waits_only_afterwards(
