@@ -13,6 +13,7 @@ import threading
 import time
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.error import HTTPError
 
 import httpx
 import psycopg
@@ -27,7 +28,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.clock import ChainClock
 from rackstream.errors import InvalidInput, RackstreamError, StoreUnavailable, reason_of
 from rackstream.gateway.inference.upstream import Upstream, Upstreams
-from rackstream.kit.cli.failures import describe_error
+from rackstream.kit.cli.failures import describe_error, describe_failure
 from rackstream.logs import redact_event
 from rackstream.oracle.peers.client import Peer
 from rackstream.redaction import redacted
@@ -177,6 +178,10 @@ def test_describe_error__provider_refuses_a_command__host_and_status(server, sta
         assert f"127.0.0.1:{server.server_port}" in words
         assert f"HTTP {status}" in words
         assert_clean(words)
+
+
+def test_describe_failure__error_of_urllib__url_is_not_shown_as_a_file():
+    assert_clean(str(describe_failure(HTTPError(url_at(1), 401, "Unauthorized", {}, None))))
 
 
 def test_describe_error__node_away__neither_ape_nor_requests_shows_the_url():

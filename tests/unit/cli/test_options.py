@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 
 import click
@@ -124,6 +125,12 @@ def _run(error: BaseException) -> int:
         (OutOfRange("gpuCount", 0, 1, 9), "gpuCount is 0, must be 1 to 9"),
         (DeploymentError("in the way"), "in the way"),
         (AccountsError("locked"), "locked"),
+        (OSError(errno.EACCES, "Denied", "out/demo"), "out/demo cannot be used: Denied"),
+        (
+            OSError(errno.EISDIR, "A folder", ".new", None, "a.csv"),
+            "a.csv cannot be used: A folder",
+        ),
+        (OSError(errno.ENOSPC, "No space left"), "a file cannot be written: No space left"),
         (
             ContractLogicError("Pausable: paused"),
             "The stablecoin’s issuer has paused all payments.",

@@ -18,7 +18,7 @@ from rich.progress import (
 )
 from rich.table import Column
 
-from rackstream.kit.cli.failures import describe_error
+from rackstream.kit.cli.failures import describe_failure
 from rackstream.kit.processes import stopped_by_signals
 from rackstream.logs import redact_libraries
 
@@ -85,7 +85,7 @@ def long_command() -> Iterator[None]:
         errors.print("interrupted; all processes have ended", highlight=False)
         raise SystemExit(130) from None
     except Exception as error:
-        if (words := describe_error(error)) is None:
+        if (words := describe_failure(error)) is None:
             raise
         errors.print(escape(words), style="bold red", highlight=False)
         raise SystemExit(1) from None

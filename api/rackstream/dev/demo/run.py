@@ -368,7 +368,7 @@ def _write_files(result: DemoResult, output: Path) -> dict[str, Path]:
         "summary": output / "summary.json",
         "report": output / "report.txt",
     }
-    draw(result, files["picture"])
     write_summary(result, files["summary"])
     write_report(result, files["report"])
+    draw(result, files["picture"])
     return files

@@ -46,11 +46,12 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
         label, plan = plan_of(name, months)
         workspace = Workspace(output.resolve() / label)
         outcome = live(plan, workspace, console)
-    reserves = reserve_results(plan) if _has_comparable_reserves(outcome) else ()
-    chart = workspace.output / "chart.png"
-    figures = workspace.output / "figures.json"
-    draw_outcome(outcome, chart)
-    figures.write_text(json.dumps(as_json(outcome, reserves), indent=2, ensure_ascii=False) + "\n")
+        reserves = reserve_results(plan) if _has_comparable_reserves(outcome) else ()
+        chart = workspace.output / "chart.png"
+        figures = workspace.output / "figures.json"
+        text = json.dumps(as_json(outcome, reserves), indent=2, ensure_ascii=False)
+        figures.write_text(text + "\n")
+        draw_outcome(outcome, chart)
     print_summary(outcome, reserves, {"chart": chart, "figures": figures}, console)
 
 

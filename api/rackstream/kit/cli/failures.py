@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -33,10 +34,23 @@ def reported() -> Iterator[Report]:
         error.message = report.complete(redacted(error.message))
         raise
     except Exception as error:
-        message = describe_error(error)
+        message = describe_failure(error)
         if message is None:
             raise
         raise click.ClickException(report.complete(message)) from error
+
+
+def describe_failure(error: BaseException) -> str | None:
+    """Like `describe_error`, but for a command, which also explains a file that it cannot use. The
+    library leaves such an OSError to its caller."""
+    # urllib's errors have no number, and their `filename` is a URL that may contain a key.
+    if isinstance(error, OSError) and error.errno is not None:
+        # A failed rename has two names. The second is the file that the user knows.
+        if path := error.filename2 or error.filename:
+            return f"{path} cannot be used: {error.strerror}"
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return f"a file cannot be written: {error.strerror}"
+    return describe_error(error)
 
 
 def describe_error(error: BaseException) -> str | None:
