@@ -194,6 +194,7 @@ def test_run_scenario__sold_or_swept__compares_no_reserves(
     plan = replace(PRESETS["rent-by-year"], **changes)  # type: ignore[arg-type]
     monkeypatch.setattr(run_scenario, "plan_of", lambda *_: ("plan", plan))
     monkeypatch.setattr(run_scenario, "live", lambda plan, *_: live(plan))
+    (tmp_path / "plan").mkdir()
     run_scenario.run_scenario("plan", None, tmp_path)
     figures = json.loads((tmp_path / "plan" / "figures.json").read_text())
     assert len(figures["reserves"]) == compared

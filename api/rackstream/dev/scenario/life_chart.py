@@ -66,7 +66,6 @@ def draw_outcome(outcome: LifeOutcome, path: Path) -> None:
                 "Months along the bottom; month 0 is the GPUs' test. Real contracts, test dollars."
             )
             figure.text(0.02, 0.016, words, fontsize=8, color=MUTED)
-        path.parent.mkdir(parents=True, exist_ok=True)
         figure.savefig(path, facecolor="white")
         plt.close(figure)
 
