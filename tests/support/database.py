@@ -69,9 +69,12 @@ def migrated(postgres: Postgres) -> str:
 
 @pytest.fixture
 async def database(migrated: str) -> AsyncIterator[Database]:
-    """A database with empty tables."""
+    """A database with the package's tables, all empty, and none that an earlier test created."""
     database = Database(migrated)
     async with database.writing() as connection:
+        found = text("select tablename from pg_tables where schemaname = 'public'")
+        for name in set(await connection.scalars(found)) - {*metadata.tables, "alembic_version"}:
+            await connection.execute(text(f"drop table {name}"))
         names = ", ".join(metadata.tables)
         await connection.execute(text(f"truncate {names} cascade"))
     yield database
