@@ -77,7 +77,7 @@ class ProgressDisplay:
 def long_command() -> Iterator[None]:
     """Exit with status 130 if a signal interrupts the `with` body, or 1 on an expected error."""
     redact_libraries()
-    errors = Console(stderr=True)
+    errors = Console(stderr=True, soft_wrap=True)
     try:
         with stopped_by_signals():
             yield

@@ -131,7 +131,8 @@ def run(options: DemoOptions, launcher: Launcher, output: Path, *, is_full: bool
                 writing = meanwhile.submit(_write_files, result, output)
             files = writing.result()
     except _Refused as refusal:
-        Console(stderr=True).print(escape(str(refusal)), style="bold red", highlight=False)
+        errors = Console(stderr=True, soft_wrap=True)
+        errors.print(escape(str(refusal)), style="bold red", highlight=False)
         return 2
     if is_full:
         print_report(result, console)
