@@ -69,7 +69,7 @@ def migrated(postgres: Postgres) -> str:
 
 @pytest.fixture
 async def database(migrated: str) -> AsyncIterator[Database]:
-    """A database with the package's tables, all empty, and none that an earlier test created."""
+    """A database with empty tables. Tables that an earlier test created are dropped."""
     database = Database(migrated)
     async with database.writing() as connection:
         found = text("select tablename from pg_tables where schemaname = 'public'")

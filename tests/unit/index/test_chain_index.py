@@ -80,7 +80,7 @@ async def test_metrics__index_is_stuck__count_the_blocks_that_it_is_behind(
         assert _metric(index, "rackstream_index_behind_blocks") == 0
 
         monkeypatch.setattr(owner, method, fail)
-        # A round that has already begun could still catch up, so wait for one that fails.
+        # A poll that has already begun could still catch up, so wait until one fails.
         chain.mine(1)
         await asyncio.wait_for(has_failed.wait(), 60)
         stuck_at = _metric(index, "rackstream_index_block")

@@ -41,8 +41,8 @@ def reported() -> Iterator[Report]:
 
 
 def describe_failure(error: BaseException) -> str | None:
-    """Like `describe_error`, but for a command, which also explains a file that it cannot use. The
-    library leaves such an OSError to its caller."""
+    """Like `describe_error`, but also describes file errors. Only commands use this function: the
+    library lets its caller catch the OSError."""
     # urllib's errors have no number, and their `filename` is a URL that may contain a key.
     if isinstance(error, OSError) and error.errno is not None:
         # A failed rename has two names. The second is the file that the user knows.
