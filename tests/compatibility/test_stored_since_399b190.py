@@ -43,6 +43,13 @@ RELEASES = (
         receipt="1c99d44d7facd4711034815a2c1d881b",
         charge_usd6=49,
     ),
+    Release(
+        "a71f005",
+        first_epoch=499_650,
+        report=(499_650, 6_878),
+        receipt="7ea34b3e558e09348c9207a713143e4f",
+        charge_usd6=49,
+    ),
 )
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
 
