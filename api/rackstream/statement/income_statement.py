@@ -17,6 +17,7 @@ from enum import StrEnum
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from rackstream.errors import Malformed, OutOfRange
+from rackstream.features.portfolios.earnings import Source
 from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
@@ -24,15 +25,6 @@ from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
 LAST_YEAR = 9_998
-
-
-class Source(StrEnum):
-    """Where earned income comes from: the holder's own shares, income assigned by other owners, or
-    the holder's shares that are pledged as loan collateral."""
-
-    SHARES = "shares"
-    ASSIGNED = "assigned"
-    COLLATERAL = "collateral"
 
 
 class PaymentKind(StrEnum):

@@ -10,6 +10,7 @@ import pytest
 from openpyxl import load_workbook
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
 from rackstream.dev.localnet import dev_accounts
@@ -22,7 +23,7 @@ from rackstream.statement.income_statement import (
     Year,
     parse_zone,
 )
-from rackstream.statement.reader import MissingEvents, StatementReader
+from rackstream.statement.reader import StatementReader
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.forked import run_forked

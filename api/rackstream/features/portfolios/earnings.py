@@ -1,0 +1,268 @@
+"""Computes what a holder had earned from a cluster's shares at any past time.
+
+It replays the share's events, so it needs no archive node. The result is compared with the
+contract's own figures, to detect a node that lacks old events.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, Self
+
+from rackstream.chain.contracts import ClusterShare, DecodedEvent
+from rackstream.chain.contracts.totals import MissingEvents
+from rackstream.chain.event_reader import EventReader
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
+from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
+from rackstream.domain.revenue.stream_attribution import NOBODY
+from rackstream.errors import NotFound
+from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.types import Address, ClusterId
+
+_PARALLEL: Final = 8
+
+
+class Source(StrEnum):
+    """Where earned income comes from: the holder's own shares, income assigned by other owners, or
+    the holder's shares that are pledged as loan collateral."""
+
+    SHARES = "shares"
+    ASSIGNED = "assigned"
+    COLLATERAL = "collateral"
+
+
+@dataclass(frozen=True, slots=True)
+class HolderWallets:
+    """The wallets whose income in one cluster belongs to the holder. `own` are the holder's
+    wallets, and `collateral` are its loan wallets. Both include lost wallets that were replaced.
+    `loans` are the holder's loans against these shares, by loan wallet."""
+
+    own: set[Address]
+    collateral: set[Address]
+    loans: Mapping[Address, ShareLoanId]
+
+    @property
+    def family(self) -> set[Address]:
+        return self.own | self.collateral
+
+
+class ShareLedger(EventReader):
+    """The `events` of one share token up to the block `to`. Any number of holders can share it."""
+
+    def __init__(
+        self, platform: Platform, cluster_id: ClusterId, share: ClusterShare, to: Block
+    ) -> None:
+        super().__init__(platform.client)
+        self._share_loans = platform.find(ShareLoans)
+        self._cluster_id = cluster_id
+        self._share = share
+        self._to = to
+        self.events: list[DecodedEvent] = []
+
+    @classmethod
+    async def read(
+        cls, platform: Platform, cluster_id: ClusterId, share: ClusterShare, to: Block
+    ) -> Self:
+        ledger = cls(platform, cluster_id, share, to)
+        start = platform.block_of("ClusterRegistry")
+        ledger.events = await ledger._events(share, sorted(LEDGER_EVENTS), start, to.number)
+        return ledger
+
+    async def wallets_of(self, holder: Address) -> HolderWallets:
+        """Raises NotFound if the holder's wallet was lost and replaced."""
+        own = _wallets_of(holder, self.events)
+        receivers = {event.fields["to"] for event in self.events if event.name == "Transfer"}
+        loans = {}
+        if self._share_loans is not None:
+            for borrower in sorted(own):
+                loan = ShareLoanId(self._cluster_id, borrower)
+                wallet = await self._share_loans.wallet_of(loan, block=self._to.number)
+                if wallet in receivers:
+                    loans[wallet] = loan
+        return HolderWallets(own, _collateral_of(loans, self.events) - own, loans)
+
+    async def earned(
+        self, wallets: HolderWallets, midnights: Sequence[int]
+    ) -> dict[Source, list[int]]:
+        """Compute the total income up to each midnight, rounded down. The first midnight after the
+        block gets the total so far, and later ones are left out. Raises MissingEvents."""
+        family = wallets.family
+        history = _History(wallets, midnights)
+        relevant = [event for event in self.events if _changes_income(event, family)]
+        times = await map_concurrently(self._time_of, relevant, _PARALLEL)
+        for event, time in zip(relevant, times, strict=True):
+            history.advance(time)
+            history.apply(event)
+        history.advance(self._to.time)
+        history.finish()
+        try:
+            await self._compare(history, wallets)
+        except MissingEvents:
+            # While Anvil mines a block, calls at the previous block see the new block's time.
+            await self._compare(history, wallets)
+        return history.totals
+
+    async def _compare(self, history: _History, wallets: HolderWallets) -> None:
+        """Check the replayed income against the share contract's figures. Raises MissingEvents."""
+        earned = dict.fromkeys(Source, 0)
+        family = wallets.family
+        cluster = f"cluster {self._cluster_id}"
+        claimed_usd6 = 0
+        for wallet in family:
+            account = await self._share.account_state(wallet, block=self._to.number)
+            source = Source.SHARES if wallet in wallets.own else Source.COLLATERAL
+            earned[source] += (account.claimed_usd6 << INDEX_BITS) + account.earned
+            claimed_usd6 += account.claimed_usd6
+        interests = {
+            (event.fields["owner"], event.fields["payee"])
+            for event in self.events
+            if event.name == "IncomeAssigned" and event.fields["payee"] in family
+        }
+        for owner, payee in interests:
+            interest = await self._share.interest_state(owner, payee, block=self._to.number)
+            earned[Source.ASSIGNED] += (interest.claimed_usd6 << INDEX_BITS) + interest.earned
+        for source, reported in earned.items():
+            computed = history.earned(source)
+            if computed != reported:
+                raise MissingEvents(
+                    cluster, "income", computed >> INDEX_BITS, reported >> INDEX_BITS
+                )
+        claims = (
+            event
+            for event in self.events
+            if event.name == "IncomeClaimed" and event.fields["owner"] in family
+        )
+        if (listed_usd6 := sum(event.fields["amountUsd6"] for event in claims)) != claimed_usd6:
+            raise MissingEvents(cluster, "claims", listed_usd6, claimed_usd6)
+
+
+class _History:
+    """Replays a share's events to compute a holder's daily income. Call `advance` before
+    `apply`."""
+
+    def __init__(self, wallets: HolderWallets, midnights: Sequence[int]) -> None:
+        self._family = wallets.family
+        self._sources = {
+            **dict.fromkeys(wallets.own, Source.SHARES),
+            **dict.fromkeys(wallets.collateral, Source.COLLATERAL),
+        }
+        self._midnights = midnights
+        self._index = IncomeIndex()
+        self._now = 0
+        self._incomes = {source: EarnedIncome() for source in Source}
+        self.totals: dict[Source, list[int]] = {source: [] for source in Source}
+        # Maps (owner, taker) to (payee, assigned units).
+        self._assigned: dict[tuple[Address, Address], tuple[Address, int]] = {}
+
+    def advance(self, to: int) -> None:
+        """Record the cumulative income at each midnight up to the Unix time `to`."""
+        noted = len(self.totals[Source.SHARES])
+        for midnight in self._midnights[noted : bisect_right(self._midnights, to)]:
+            self._note(midnight)
+        self._now = to
+
+    def finish(self) -> None:
+        """Record the income of the current day so far."""
+        if 0 < len(self.totals[Source.SHARES]) < len(self._midnights):
+            self._note(self._now)
+
+    def _note(self, at: int) -> None:
+        index = self._index.at(at)
+        for source, income in self._incomes.items():
+            self.totals[source].append(income.until(index) >> INDEX_BITS)
+
+    def apply(self, event: DecodedEvent) -> None:
+        """Apply an event for which `_changes_income` is true."""
+        fields = event.fields
+        now = self._now
+        # Read the index before the supply changes. A change adds a remainder to the index, and that
+        # remainder belongs to the holders after the change.
+        index = self._index.at(now)
+        if event.name == "StreamFunded":
+            self._index.fund(now, fields["amountUsd6"])
+        elif event.name == "Transfer":
+            sender = fields["from"]
+            receiver = fields["to"]
+            units = fields["value"]
+            if NOBODY in (sender, receiver) and sender != receiver:
+                self._index.change_supply(now, units if sender == NOBODY else -units)
+            self._change(index, receiver, units)
+            self._change(index, sender, -units)
+        elif event.name == "HolderRecovered":
+            # The replacement's assignments have events of their own.
+            lost = [(owner, taker) for owner, taker in self._assigned if owner == fields["lost"]]
+            for owner, taker in lost:
+                self._assign(index, owner, taker, self._assigned[owner, taker][0], 0)
+        else:
+            self._assign(
+                index, fields["owner"], fields["taker"], fields["payee"], fields["assigned"]
+            )
+
+    def _change(self, index: int, wallet: Address, units: int) -> None:
+        """Change a wallet's earning shares by `units`. Wallets of other holders are ignored."""
+        if source := self._sources.get(wallet):
+            self._incomes[source].change(index, units)
+
+    def _assign(
+        self, index: int, owner: Address, taker: Address, payee: Address, units: int
+    ) -> None:
+        """Record that `units` of `owner`'s shares, pledged to `taker`, now earn income for
+        `payee`."""
+        _, before = self._assigned.pop((owner, taker), (payee, 0))
+        if units:
+            self._assigned[owner, taker] = payee, units
+        self._change(index, owner, before - units)
+        self._incomes[Source.ASSIGNED].change(index, (units - before) * (payee in self._family))
+
+    def earned(self, source: Source) -> int:
+        """Return the income from `source` so far, in units of 2⁻⁷² × 10⁻⁶ dollars."""
+        return self._incomes[source].until(self._index.at(self._now))
+
+
+def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]:
+    """Return the holder's wallet and the lost wallets that it replaced. Raises NotFound if the
+    holder's wallet was itself replaced."""
+    family = {holder}
+    for event in reversed(events):
+        if event.name != "HolderRecovered":
+            continue
+        lost = event.fields["lost"]
+        replacement = event.fields["replacement"]
+        if lost == holder:
+            raise NotFound(
+                f"{holder} was lost, and {replacement} has its income: ask for that wallet",
+                value=holder,
+                limit=replacement,
+            )
+        if replacement in family:
+            family.add(lost)
+    return family
+
+
+def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
+    """Return the loan wallets, and the lost wallets that they replaced.
+
+    A loan wallet that was itself replaced is left out. Its income counts for the replacement.
+    """
+    lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
+    kept = [wallet for wallet in loan_wallets if wallet not in lost]
+    return {address for wallet in kept for address in _wallets_of(wallet, events)}
+
+
+def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
+    """Whether an event affects the income of any wallet in the set `family`."""
+    fields = event.fields
+    if event.name == "Transfer":
+        return not family.isdisjoint((fields["from"], fields["to"])) or NOBODY in (
+            fields["from"],
+            fields["to"],
+        )
+    if event.name == "IncomeAssigned":
+        return not family.isdisjoint((fields["owner"], fields["payee"]))
+    return event.name in ("StreamFunded", "HolderRecovered")
