@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 @click.option("--watts", help="One GPU's mean power. Default: by the utilisation.")
 @click.option("--rent", metavar="DOLLARS", help="What a busy GPU-hour brings.")
 @token_options
+@click.option("--model", help="The name under which `cluster sales` shows the tokens.")
 @click.option("--plot", type=InputFile(), help="Draw the days into this .png, .svg or .pdf file.")
 async def simulate(
     run: Run, /, cluster_id: int, days: int | None, plot: Path | None, **daily: str | None

@@ -44,6 +44,15 @@ def require_shortcuts(platform: Platform, action: str) -> None:
         )
 
 
+async def is_fork(platform: Platform) -> bool:
+    """Whether the node is a forking Anvil, as that of `rackstream.local(long_run=True)` is."""
+    try:
+        node = await platform.client.request("anvil_nodeInfo", [])
+    except NodeRefused:
+        return False
+    return bool(node["forkConfig"]["forkUrl"])
+
+
 async def give_gas(client: ChainClient, account: Address) -> None:
     """Give an account ETH for gas, if it has none."""
     if not await client.balance_of(account):

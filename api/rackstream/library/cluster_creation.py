@@ -81,8 +81,12 @@ create = Verb("create", _create, Needs("the issuer"))
 
 
 async def _cluster_id(platform: Platform, cluster: ClusterFile, issuer: Address) -> ClusterId:
-    """Return the id that the cluster has or will get. Raises Conflict if its symbol is taken."""
-    known = await find_registered(platform, cluster, issuer)
+    return await id_for(platform, cluster, await find_registered(platform, cluster, issuer))
+
+
+async def id_for(platform: Platform, cluster: ClusterFile, known: int | None) -> ClusterId:
+    """Return the id that the cluster has or will get. `known` is its id if it is registered. Raises
+    Conflict if its symbol is taken."""
     namesakes = (await read_symbols(platform.registry)).get(cluster.symbol.casefold(), [])
     if namesakes and known not in namesakes:
         raise Conflict(

@@ -14,7 +14,8 @@ from rackstream.errors import InvalidInput, OutOfRange
 from rackstream.features.clusters import cluster_file, template
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.gpu_models import find_gpu_model, gpu_model_or_guess
-from rackstream.formatting import shares
+from rackstream.features.shortcuts.deal_terms import DealTerms
+from rackstream.formatting import price, shares
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 
 MAX_NUMBERED_GPUS: Final = 10_000
@@ -38,15 +39,24 @@ class ClusterDraft:
     spec: Mapping[str, str]
     holders: Mapping[Address, int]
     agent: Address | None
+    deal: DealTerms | None = None
+    forecast: Mapping[str, str] | None = None
 
     def cluster(self, default_agent: Address | None) -> ClusterFile:
         """Check the draft, and complete it. Raises InvalidInput."""
         document = read_table(self.file) if self.file else self._defaults()
+        if self.forecast is not None:
+            document["forecast"] = dict(self.forecast)
+        elif self.deal and not self.file:
+            # An offering publishes its forecast, and the template's is only a guess.
+            del document["forecast"]
         cluster = cluster_file.read_document(document, self.file, self._changes(), needs_gpus=False)
         if cluster.offering is not None:
             raise InvalidInput(
                 "the file's shares are to be offered ([offering]): use `rackstream offering create`"
             )
+        if self.deal:
+            _check_deal(self.deal, cluster)
         issued = sum(self.holders.values())
         if issued > cluster.authorised_shares:
             raise InvalidInput(
@@ -88,8 +98,9 @@ class ClusterDraft:
         if self.file is not None:
             return []
         source = "rough figures" if find_gpu_model(self.model or "") else "guesses"
+        guessed = "power and costs" if self.deal else "power, costs and price"
         return [
-            f"Caution: power, costs and price are {source} for {self.model}. A cluster's file, or"
+            f"Caution: {guessed} are {source} for {self.model}. A cluster's file, or"
             " the keyword spec, sets your own."
         ]
 
@@ -109,6 +120,12 @@ class ClusterDraft:
             arguments["gpuModel"] = self.model
         elif self.holders:
             arguments["authorisedShares"] = f"{sum(self.holders.values())}e-6"
+        if self.deal:
+            arguments["pricePaidUsd6"] = str(self.deal.raised_usd6)
+            if self.file is None:
+                arguments["reserveTargetUsd6"] = str(
+                    self.deal.raised_usd6 // template.RESERVE_PARTS
+                )
         given = {**arguments, **self.spec}
         return [f"{key}={value}" for key, value in given.items() if value is not None]
 
@@ -121,3 +138,14 @@ class ClusterDraft:
         if count > MAX_NUMBERED_GPUS:
             raise OutOfRange("gpus", count, minimum=1, maximum=MAX_NUMBERED_GPUS)
         return [f"{cluster.symbol}-{number}" for number in range(count)]
+
+
+def _check_deal(deal: DealTerms, cluster: ClusterFile) -> None:
+    spec = cluster.typed_spec
+    if spec.price_paid_usd6 != deal.raised_usd6:
+        raise InvalidInput(
+            f"the hardware costs what is raised, {price(deal.raised_usd6)}: leave pricePaid out",
+            value=spec.price_paid_usd6,
+            limit=deal.raised_usd6,
+        )
+    deal.require_lendable(spec.depreciation_life_seconds)

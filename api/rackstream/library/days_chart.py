@@ -41,10 +41,15 @@ class Chart:
 def draw(chart: Chart, path: Path) -> None:
     """Raises ConfigurationError if the file cannot be written."""
     figure = Figure(figsize=(10, 5.6), dpi=110, layout="constrained")
-    time, money = figure.subplots(2, sharex=True, height_ratios=(2, 3))
+    has_debt = any(day.get("debt_usd6") for day in chart.days)
+    heights = (1, 3, 2) if has_debt else (2, 3)
+    panels = figure.subplots(len(heights), sharex=True, height_ratios=heights)
+    time, money = panels[:2]
     _draw_time(time, chart)
     _draw_money(money, chart)
-    for axes in (time, money):
+    if has_debt:
+        _draw_debt(panels[-1], chart)
+    for axes in panels:
         axes.spines[["top", "right"]].set_visible(False)
         axes.legend(
             loc="center left", bbox_to_anchor=(1, 0.5), frameon=False, reverse=axes is money
@@ -52,8 +57,8 @@ def draw(chart: Chart, path: Path) -> None:
     ticks = range(0, len(chart.days), len(chart.days) // _MAX_TICKS + 1)
     starts = (datetime.fromtimestamp(chart.start + tick * SECONDS_A_DAY, UTC) for tick in ticks)
     pattern = "%d %b" if len(chart.days) <= _MAX_BARS else "%d %b\n%Y"
-    money.set_xticks(ticks, [start.strftime(pattern) for start in starts])
-    money.set_xlabel(chart.notice, color="dimgrey")
+    panels[-1].set_xticks(ticks, [start.strftime(pattern) for start in starts])
+    panels[-1].set_xlabel(chart.notice, color="dimgrey")
     time.set_title(chart.subtitle, parse_math=False, fontsize="medium")
     figure.suptitle(chart.title, parse_math=False, fontweight="bold")
     try:
@@ -85,7 +90,16 @@ def _draw_money(axes: Any, chart: Chart) -> None:
         else:
             axes.stairs(below + amounts, baseline=below, fill=True, color=colour, label=label)
         below = below + amounts
-    axes.set_ylabel("income a day")
+    axes.set_ylabel("income per day")
+    axes.yaxis.set_major_formatter(StrMethodFormatter("${x:,.10g}"))
+
+
+def _draw_debt(axes: Any, chart: Chart) -> None:
+    debt = _column(chart, "debt_usd6") / UNIT
+    axes.stairs(debt, fill=True, color="#f3cf80", label="debt")
+    if (defaulted := debt * _column(chart, "is_in_default")).any():
+        axes.stairs(defaulted, fill=True, color="#d55e00", label="in default")
+    axes.set_ylabel("owed to lenders")
     axes.yaxis.set_major_formatter(StrMethodFormatter("${x:,.10g}"))
 
 

@@ -17,8 +17,9 @@ from rackstream.features.shortcuts.accounts import find_minter
 from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.library import cluster_creation, values
+from rackstream.library import cluster_creation, financed_creation, values
 from rackstream.library.cluster_draft import MAX_HOLDERS, MAX_NUMBERED_GPUS, ClusterDraft
+from rackstream.library.deal_input import deal_terms, forecast_section
 from rackstream.library.orders import Order
 from rackstream.library.runner import Runner
 from rackstream.library.values import (
@@ -55,6 +56,9 @@ class OperatingVerbs:
         operator: AccountName | None = None,
         agent: AccountName | None = None,
         reporter: str | None = None,
+        share_price: Amount | None = None,
+        loans: Sequence[Mapping[str, Any]] = (),
+        forecast: Amount | Mapping[str, Amount] | None = None,
     ) -> Order:
         """Register a cluster, issue its shares to `holders`, and take it live.
 
@@ -71,11 +75,22 @@ class OperatingVerbs:
             operator: It is paid the running costs. Default: the issuer.
             agent: It signs the GPUs' samples. Default on a local chain: that of `report_hour`.
             reporter: The URL of a reporter, which gets the list of GPUs. Default: the local one.
+            share_price: On a local chain, sell the shares to `holders` at this price, through an
+                offering. The hardware then costs what shares and loans have raised.
+            loans: Up to four, the most senior first. Each has a `lender`, `dollars`, an annual
+                `rate` such as "11%", and its term in `months` of 30 days.
+            forecast: For the offering to publish, such as `{"rent": 2.40, "utilisation": 0.9}`.
         """
         looks_like_file = str(name).endswith((".toml", ".json"))
         if looks_like_file and symbol is None and file is None:
             file = name
             name = None
+        allocations = _allocations(holders)
+        deal = None
+        if share_price is not None:
+            deal = deal_terms(allocations, share_price, loans)
+        elif loans or forecast is not None:
+            raise InvalidInput("loans and forecast need an offering: add share_price, such as 100")
         draft = ClusterDraft(
             file=optional(values.file, "file", file),
             name=optional(values.text, "name", name),
@@ -83,11 +98,13 @@ class OperatingVerbs:
             gpus=_gpus(gpus),
             model=optional(values.text, "model", model),
             spec={key: values.number(key, value) for key, value in _entries("spec", spec)},
-            holders=_allocations(holders),
+            holders=allocations,
             agent=optional(values.address, "agent", agent),
+            deal=deal,
+            forecast=optional(forecast_section, "forecast", forecast),
         )
         return self._runner.order(
-            cluster_creation.create,
+            financed_creation.create if deal else cluster_creation.create,
             draft,
             issuer=optional(values.address, "issuer", issuer),
             operator=optional(values.address, "operator", operator),

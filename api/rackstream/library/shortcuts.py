@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.errors import InvalidInput
+from rackstream.errors import InvalidInput, Malformed
 from rackstream.features.shortcuts import commands
 from rackstream.features.shortcuts.hours import (
     GpuHour,
@@ -107,6 +107,7 @@ class ShortcutVerbs:
         output_throughput: Daily | None = None,
         cached_price: Daily | None = None,
         cached_throughput: Daily | None = None,
+        model: Daily | None = None,
     ) -> Any:
         """Run days on the real contracts: report each hour, and pay and distribute each day.
 
@@ -119,6 +120,7 @@ class ShortcutVerbs:
             utilisation: As in `report_hour`. A single value is capped at each day's uptime.
             watts: As in `report_hour`. A single value is skipped on a day without uptime.
             rent: The dollars that a busy GPU-hour brings. Or give tokens, as in `outlook`.
+            model: The name under which `sales` shows the tokens.
         """
         names = cluster_id if is_list(cluster_id) else [cluster_id]
         numbers = [self._runner.cluster_id(name) for name in names]
@@ -135,6 +137,7 @@ class ShortcutVerbs:
             "output_throughput": output_throughput,
             "cached_price": cached_price,
             "cached_throughput": cached_throughput,
+            "model": model,
         }
         given = {number: self._values_of(number, arguments) for number in numbers}
         count = count_days(days, given.values())
@@ -154,13 +157,23 @@ class ShortcutVerbs:
         return DailyValues(own)
 
     @keywords()
-    def advance(self, *, days: float = 0, hours: float = 0, seconds: float = 0) -> datetime:
+    def advance(
+        self,
+        period: timedelta | None = None,
+        *,
+        days: float = 0,
+        hours: float = 0,
+        seconds: float = 0,
+    ) -> datetime:
         """Move the chain's clock forward, and return its time. Skipped hours count as downtime."""
+        if not isinstance(period, timedelta | None):
+            raise Malformed("period", period, "a timedelta, or a keyword such as days=2")
+        period_seconds = period.total_seconds() if period else 0
         moved = self._runner.read(
             commands.advance,
             days=float(values.quantity("days", days)),
             hours=float(values.quantity("hours", hours)),
-            seconds=float(values.quantity("seconds", seconds)),
+            seconds=float(values.quantity("seconds", seconds)) + period_seconds,
             waits=False,
         )
         return datetime.fromtimestamp(moved.document["time"], UTC)

@@ -9,43 +9,51 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from fractions import Fraction
+from math import ceil
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.signer import send_plan
-from rackstream.chain.views import EARNED_SCALE, ClusterStatus, IncomeKind, WaterfallState
-from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.errors import ConfigurationError, Conflict, KeyRefused
+from rackstream.chain.views import EARNED_SCALE, ClusterStatus, WaterfallState
+from rackstream.domain.revenue.debt_service import coverage_down
+from rackstream.errors import Conflict
 from rackstream.features.clusters import gpu_manifests
-from rackstream.features.platform.plans import mint
-from rackstream.features.shortcuts.accounts import find_minter
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.shortcuts.business_days import (
+    Business,
+    PlannedDay,
+    fund_payers,
+    pass_day,
+    reported_hours,
+)
 from rackstream.features.shortcuts.fast_forward import (
-    HOURS_A_BLOCK,
     FastForward,
     MeasuredCluster,
-    find_obstacle,
+    require_fast_forward,
 )
 from rackstream.features.shortcuts.hours import (
     AGENT,
-    AGENT_INDEX,
     describe_dispute_window,
     local_reporters,
 )
-from rackstream.formatting import UNIT, dollars
-from rackstream.kit.cli.accounts import find_signer
-from rackstream.kit.local_node import require_shortcuts
+from rackstream.formatting import UNIT, counted, dollars
+from rackstream.kit.local_node import is_fork, require_shortcuts
 from rackstream.library.days import sums_of
-from rackstream.library.simulation_input import DailyValues, PlannedDay
+from rackstream.library.simulation_debt import DebtWatch
+from rackstream.library.simulation_input import DailyValues
 from rackstream.library.simulation_result import SimulatedDay, Simulation
-from rackstream.types import EPOCH_SECONDS, Address
+from rackstream.types import EPOCH_SECONDS, Epoch
 
 _PROGRESS_SECONDS: Final = 3
+_LONG_RUN_DAYS: Final = 500
+_LONG_RUN_ADVICE: Final = (
+    "On this chain, each day takes longer than the one before, and five years need about 5 GB of"
+    " memory. Use rackstream.local(long_run=True) to avoid that."
+)
 
 
 async def simulate(
@@ -54,25 +62,20 @@ async def simulate(
     """Simulate these clusters side by side. `say` shows the progress."""
     require_shortcuts(platform, "simulate days")
     plans = {number: await _plan(platform, number, own, days) for number, own in given.items()}
-    if obstacle := await find_obstacle(platform):
-        raise ConfigurationError(f"days cannot be simulated, because {obstacle}")
+    await require_fast_forward(platform, "simulate days")
     for number in given:
         gpu_manifests.require(local_reporters(platform)[0], number)
 
+    if days * len(given) >= _LONG_RUN_DAYS and not await is_fork(platform):
+        say(_LONG_RUN_ADVICE)
+
     forward = await FastForward.start(platform, say)
     start = max(forward.epoch, *(forward.clusters[number].epochs.start for number in given))
-    runs = [
-        _ClusterRun(
-            platform=platform,
-            cluster=forward.clusters[number],
-            plan=plan,
-            start=start,
-            loans=[tranche.address for tranche in await platform.waterfall.tranches(number)],
-            state=await platform.waterfall.state(number),
-        )
-        for number, plan in plans.items()
+    businesses = [
+        await Business.open(forward, number, plan, start) for number, plan in plans.items()
     ]
-    await _fund_customer(platform, sum(sum(run.incomes_usd6) for run in runs))
+    runs = [await _ClusterRun.begin(business) for business in businesses]
+    await fund_payers(platform, businesses)
     await forward.skip_to(start)
     await _pass_days(forward, runs, days, say)
     await forward.wait_until_indexed()
@@ -99,17 +102,6 @@ async def _plan(
     return given.plan(days, spec)
 
 
-async def _fund_customer(platform: Platform, usd6: int) -> None:
-    if not usd6:
-        return
-    minter = await find_minter(platform)
-    if minter is None:
-        raise KeyRefused("the test dollar's owner is no test account, so no income can be minted")
-    await send_plan(platform, await mint(platform, minter.address, AGENT, usd6), minter)
-    approval = Plan.of(await platform.approval(AGENT, platform.waterfall, usd6))
-    await send_plan(platform, approval, find_signer(f"TEST::{AGENT_INDEX}"))
-
-
 async def _pass_days(
     forward: FastForward, runs: Sequence[_ClusterRun], days: int, say: Callable[[str], None]
 ) -> None:
@@ -118,9 +110,7 @@ async def _pass_days(
         if time.monotonic() > said_at + _PROGRESS_SECONDS:
             say(f"simulated {day:,} of {days:,} days")
             said_at = time.monotonic()
-        hours = {int(run.cluster.id): run.plan[day].hour for run in runs}
-        steps = [step for run in runs for step in run.steps(day)]
-        logs = await forward.pass_hours(HOURS_A_BLOCK, hours, steps)
+        logs = await pass_day(forward, [run.business for run in runs], day)
         events = forward.platform.oracle.decode_logs(logs)
         for run in runs:
             await run.record(day, events)
@@ -128,46 +118,29 @@ async def _pass_days(
 
 @dataclass(kw_only=True)
 class _ClusterRun:
-    """One cluster's days, from the epoch `start`. `state` is as of the last recorded day."""
+    """Records one cluster's days. `state` is as of the last recorded day."""
 
     platform: Platform
     cluster: MeasuredCluster
-    plan: Sequence[PlannedDay]
-    start: int
-    loans: Sequence[Address]
+    business: Business
     state: WaterfallState
+    debt: DebtWatch
     days: list[SimulatedDay] = field(default_factory=list)
 
-    @cached_property
-    def incomes_usd6(self) -> list[int]:
-        """The rent of each day's busy time, rounded down."""
-        incomes = []
-        for day, (hour, rent_usd6) in enumerate(self.plan):
-            hours = (self.cluster.metrics(epoch, hour) for epoch in self._epochs(day))
-            busy_seconds = sum(metrics.busy_gpu_seconds for metrics in hours)
-            incomes.append(busy_seconds * rent_usd6 // EPOCH_SECONDS)
-        return incomes
-
-    def steps(self, day: int) -> Iterator[Step]:
-        waterfall = self.platform.waterfall
-        number = self.cluster.id
-        if usd6 := self.incomes_usd6[day]:
-            kind = int(IncomeKind.OTHER)
-            yield waterfall.step("receiveIncome", number, usd6, kind, bytes(32), text="Pay.")
-        yield waterfall.step("distribute", number, text="Distribute.")
-        for loan in self.loans:
-            # This books the lenders' part. Unlike `book`, it succeeds if there is none.
-            yield self.platform.contract("Facility", loan).step("repay", 0, text="Book a loan.")
+    @classmethod
+    async def begin(cls, business: Business) -> _ClusterRun:
+        platform = business.platform
+        return cls(
+            platform=platform,
+            cluster=business.cluster,
+            business=business,
+            state=await platform.waterfall.state(business.cluster.id),
+            debt=await DebtWatch.begin(platform, business.cluster.id),
+        )
 
     async def record(self, day: int, events: Sequence[DecodedEvent]) -> None:
-        epochs = self._epochs(day)
-        hours = [
-            ClusterFigures.unpack(event.fields["figures"])
-            for event in events
-            if event.name in ("FiguresFinal", "FiguresPosted")
-            and event.fields["clusterId"] == self.cluster.id
-            and event.fields["epoch"] in epochs
-        ]
+        epochs = self.business.epochs(day)
+        hours = reported_hours(events, self.cluster.id, epochs)
         if len(hours) != len(epochs):
             raise Conflict(f"another program has reported hours of cluster {self.cluster.id}")
         before = self.state
@@ -178,13 +151,18 @@ class _ClusterRun:
             "reserve_usd6": after.reserve_assigned - before.reserve_assigned,
             "holders_usd6": after.holders_assigned - before.holders_assigned,
         }
+        income_usd6 = sum(parts.values())
+        due_usd6 = await self.debt.end_day(epochs.stop * EPOCH_SECONDS)
         result = SimulatedDay(
             start=datetime.fromtimestamp(epochs.start * EPOCH_SECONDS, UTC),
             contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours),
             available_gpu_seconds=sum(hour.available_gpu_seconds for hour in hours),
             busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours),
             energy_wh=sum(hour.energy_wh for hour in hours),
-            income_usd6=sum(parts.values()),
+            income_usd6=income_usd6,
+            debt_usd6=self.debt.debt_usd6,
+            coverage_bps=coverage_down(income_usd6 - parts["operator_usd6"], due_usd6),
+            is_in_default=self.debt.is_in_default,
             **parts,
         )
         self.days.append(result)
@@ -198,13 +176,16 @@ class _ClusterRun:
                 f"In cluster {self.cluster.id}, another {dollars(unpaid)} of running costs are"
                 " unpaid. Later income pays them first."
             )
-        if (other := sums["income_usd6"] - sum(self.incomes_usd6)) > 0:
+        if (other := sums["income_usd6"] - sum(self.business.incomes_usd6)) > 0:
             own.append(
                 f"The income includes {dollars(other)} from payments that were not simulated."
             )
-        for rank, loan in enumerate(self.loans, start=1):
-            if await self.platform.contract("Facility", loan).read("isInDefault"):
-                own.append(f"Loan {rank} is in default, so its lenders can auction the GPUs.")
+        own += self.debt.warnings()
+        own += await self._lease_warnings()
+        if self.business.payer.address == AGENT and any(
+            day.inference for day in self.business.plan
+        ):
+            own.append("The operator is not a test account, so `sales` shows no model or tokens.")
         return Simulation(
             **sums,
             cluster_id=self.cluster.id,
@@ -214,10 +195,43 @@ class _ClusterRun:
             per_share_usd6=sums["holders_usd6"] * UNIT // (await share.total_supply() or 1),
             streaming_usd6=(await share.stream_state()).unstreamed // EARNED_SCALE,
             unpaid_operator_usd6=unpaid,
+            debt_usd6=self.debt.debt_usd6,
+            coverage_bps=coverage_down(
+                sum(
+                    day.income_usd6 - day.operator_usd6
+                    for day in self.days
+                    if day.coverage_bps is not None
+                ),
+                self.debt.due_usd6,
+            ),
+            is_in_default=self.debt.is_in_default,
+            default_began=self.debt.default_began,
             warnings=own,
             days=self.days,
         )
 
-    def _epochs(self, day: int) -> range:
-        first = self.start + day * HOURS_A_BLOCK
-        return range(first, first + HOURS_A_BLOCK)
+    async def _lease_warnings(self) -> list[str]:
+        """Warn if the simulated customer has paid for GPUs that a lessee has rented."""
+        leases = (await LeaseReader(self.platform).book()).leases_in(self.cluster.id)
+        business = self.business
+        has_lease = False
+        twice = Fraction()
+        for day, planned in enumerate(business.plan if leases else ()):
+            for epoch in business.epochs(day):
+                leased = sum(lease.gpus for lease in leases if lease.covers(Epoch(epoch)))
+                gpus = self.cluster.spec_at(epoch).gpu_count
+                sold = gpus * planned.hour.utilisation if planned.rent_usd6 else 0
+                has_lease |= leased > 0
+                twice += min(max(leased + sold - gpus, 0), sold)
+        warnings = []
+        if twice:
+            warnings.append(
+                f"{counted(ceil(twice), 'leased GPU-hour')} of cluster {self.cluster.id} were sold"
+                " twice. Lower the utilisation to the GPUs that are not leased, or pass rent=0."
+            )
+        if has_lease:
+            warnings.append(
+                "Simulated hours have no samples, so only `rackstream lease settle --overdue` can"
+                " settle their leases, after 14 days."
+            )
+        return warnings

@@ -6,15 +6,16 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
-from typing import Final, NamedTuple, TypeGuard, TypeVar
+from typing import Final, TypeGuard, TypeVar
 
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.revenue.outlook import MAX_RENT_USD6
 from rackstream.errors import Incoherent, InvalidInput, Malformed
 from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
+from rackstream.features.shortcuts.business_days import Inference, PlannedDay
 from rackstream.features.shortcuts.commands import MAX_DAYS
 from rackstream.features.shortcuts.hours import GpuHour
-from rackstream.formatting import price
+from rackstream.formatting import SECONDS_A_DAY, price
 from rackstream.library import values
 from rackstream.library.values import Amount
 from rackstream.option_names import option
@@ -25,13 +26,7 @@ Daily = Amount | Collection[Amount] | Mapping[str, Amount | Collection[Amount]]
 """One value, or a list with a value for each day. A dictionary has either for each cluster."""
 
 DEFAULT_DAYS: Final = 30
-
-
-class PlannedDay(NamedTuple):
-    """What each GPU does in each hour of a day, and what a busy hour brings."""
-
-    hour: GpuHour
-    rent_usd6: int
+DEFAULT_MODEL: Final = "simulated-model"
 
 
 @dataclass(frozen=True)
@@ -52,23 +47,33 @@ class DailyValues:
         uptimes = _each_day(values.share_of_time, "uptime", self.given["uptime"], days)
         busy = _each_day(values.share_of_time, "utilisation", self.given["utilisation"], days)
         powers = _each_day(_watts, "watts", self.given["watts"], days)
-        rents = self._rents_usd6(days)
+        sales = self._sales(days)
         planned = []
-        for uptime, utilisation, watts, rent in zip(uptimes, busy, powers, rents, strict=True):
+        for uptime, utilisation, watts, sold in zip(uptimes, busy, powers, sales, strict=True):
             if not is_list(self.given["utilisation"]):
                 utilisation = min(utilisation, uptime)
             if not is_list(self.given["watts"]) and not uptime:
                 watts = Fraction()
             hour = GpuHour.of(spec, uptime=uptime, utilisation=utilisation, watts=watts)
-            planned.append(PlannedDay(hour, rent))
+            day = PlannedDay(hour, *sold)
+            if day.inference:
+                # The note checks the model's name and the number of tokens.
+                day.inference.note_down(spec.gpu_count * SECONDS_A_DAY)
+            planned.append(day)
         return planned
 
-    def _rents_usd6(self, days: int) -> list[int]:
+    def _sales(self, days: int) -> list[tuple[int, Inference | None]]:
         read = partial(values.optional, values.number)
         columns = {
             key: _each_day(read, key, self.given[key], days) for key in ("rent", *TOKEN_KEYS)
         }
-        return [_rent({key: column[day] for key, column in columns.items()}) for day in range(days)]
+        models = _each_day(
+            partial(values.optional, values.text), "model", self.given["model"], days
+        )
+        return [
+            _sold({key: column[day] for key, column in columns.items()}, models[day])
+            for day in range(days)
+        ]
 
 
 def count_days(days: object, clusters: Collection[DailyValues]) -> int:
@@ -109,13 +114,16 @@ def _watts(name: str, value: object) -> Fraction | None:
     return values.optional(values.quantity, name, value)
 
 
-def _rent(day: Mapping[str, object]) -> int:
+def _sold(day: Mapping[str, object], model: str | None) -> tuple[int, Inference | None]:
+    """Return the revenue per busy GPU-hour, and the inference that earns it."""
     if tokens := read_token_sales(day):
-        return tokens.rent_down_usd6
+        inputs = tokens.input.per_second + tokens.cached.per_second
+        inference = Inference(model or DEFAULT_MODEL, inputs, tokens.output.per_second)
+        return tokens.rent_down_usd6, inference
     value = day["rent"]
     if value is None:
         raise InvalidInput(f"name the dollars that a busy GPU-hour brings with {option('rent')}")
     usd6 = values.dollars("rent", value)
     if usd6 > MAX_RENT_USD6:
         raise Malformed("rent", value, f"at most {price(MAX_RENT_USD6)} for one GPU-hour")
-    return usd6
+    return usd6, Inference(model) if model else None

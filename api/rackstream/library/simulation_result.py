@@ -17,9 +17,16 @@ from rackstream.schemas import BigInteger
 
 
 class SimulatedDay(Day):
-    """24 hours from `start`, as the chain has them."""
+    """24 hours from `start`, as the chain has them.
+
+    `debt_usd6` and `is_in_default` are as of the end. `coverage_bps` is the DSCR: income after
+    running costs, divided by the scheduled debt service. It is None if nothing was due.
+    """
 
     start: datetime  # type: ignore[assignment]
+    debt_usd6: BigInteger = 0
+    coverage_bps: int | None = None
+    is_in_default: bool = False
 
     @property
     def uptime(self) -> float:
@@ -39,7 +46,8 @@ class Simulation(SimulatedDay):
     """The sums of one cluster's simulated `days`. It prints as a table.
 
     `per_share_usd6` is the holders' part for one share, rounded down. `streaming_usd6` is what has
-    not reached the holders yet.
+    not reached the holders yet. `default_began` is the end of the first of these days on which a
+    loan went into default.
     """
 
     cluster_id: int
@@ -48,6 +56,7 @@ class Simulation(SimulatedDay):
     per_share_usd6: BigInteger
     streaming_usd6: BigInteger
     unpaid_operator_usd6: BigInteger
+    default_began: datetime | None = None
     warnings: list[str]
     days: list[SimulatedDay]
 
@@ -73,6 +82,10 @@ class Simulation(SimulatedDay):
     def printout(self) -> Printout:
         table = totals_table(self)
         table.add_row("one share got", price(self.per_share_usd6))
+        if self.coverage_bps is not None:
+            table.add_row("debt service coverage", f"{self.coverage_bps // 100 / 100:,.2f}×")
+        if self.debt_usd6 or self.lenders_usd6:
+            table.add_row("debt at the end", dollars(self.debt_usd6))
         parts: list[RenderableType] = [f"{self.name}, simulated from {self._period}"]
         parts += [*(f"Warning: {text}" for text in self.warnings), table]
         if self.streaming_usd6:

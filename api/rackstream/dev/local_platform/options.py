@@ -14,3 +14,4 @@ class Options:
     node: str | None
     deployments: Path | None
     port: int | None
+    long_run: bool = False

@@ -58,6 +58,8 @@ _SAVE_SECONDS: Final = 10
 _KEPT_STATES: Final = 500
 """Anvil keeps the states of this many blocks in memory. It would write older ones to disk."""
 
+_LONG_RUN_STATES: Final = 32
+
 _TEMPLATE: Final = "migrated"
 """An empty database with all tables. The services' databases start as copies of it."""
 
@@ -219,8 +221,25 @@ class LocalSystem:
         log = self._workspace.logs / "anvil.log"
         anvil = Anvil(self._ports["chain"], self._folder.chain, log, genesis_time=int(time.time()))
         anvil.options = ["--prune-history", str(_KEPT_STATES)]
+        if self._options.long_run:
+            # Anvil hashes its whole state for every block, except on a fork.
+            fork = ["--fork-url", self._start_empty_chain(), "--no-storage-caching"]
+            anvil.options = ["--prune-history", str(_LONG_RUN_STATES), *fork]
         self._supervisor.start(anvil)
         return anvil
+
+    def _start_empty_chain(self) -> str:
+        workspace = self._workspace
+        (port, *_) = set(free_ports(len(self._ports) + 2)) - {*self._ports.values(), self._web.port}
+        empty = Anvil(
+            port,
+            workspace.state / "empty.json",
+            workspace.logs / "empty.log",
+            genesis_time=int(time.time()),
+        )
+        empty.name = "empty anvil"
+        self._supervisor.start(empty)
+        return empty.url
 
     def _running_reporters(self) -> list[str]:
         """Find the reporters of another local system that already uses the user's node."""

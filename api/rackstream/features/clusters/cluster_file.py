@@ -102,6 +102,10 @@ class ClusterFile:
 
     def describe(self) -> Iterator[str]:
         """Describe the share, the specification and the expected return, line by line."""
+        yield from self.describe_terms()
+        yield from self.outlook().describe()
+
+    def describe_terms(self) -> Iterator[str]:
         said = {term.key: term.unit.show(int(self.spec[name])) for name, term in SPEC_TERMS.items()}
         model, region = (text_of(bytes(self.spec[name])) for name in TEXT_FIELDS)
         yield (
@@ -124,7 +128,6 @@ class ClusterFile:
         for name, title in zip(ROOT_FIELDS, ("List of GPUs", "Documents"), strict=True):
             root = bytes(self.spec[name])
             yield f"{title}: {f'root {to_hex(root)}' if any(root) else 'none'}."
-        yield from self.outlook().describe()
 
     def outlook(self) -> Outlook:
         """Forecast a share's return. Without an offering, a share is priced at the hardware's cost

@@ -8,6 +8,9 @@ from datetime import date, timedelta
 from rackstream.features.clusters.gpu_models import GpuModel
 from rackstream.features.clusters.terms import PER_GPU_HOUR
 
+RESERVE_PARTS = 5
+"""By default, the reserve grows to one in this many parts of the hardware's price."""
+
 _COMMENT_COLUMN = 38
 
 
@@ -49,7 +52,9 @@ def cluster_lines(
         line("pricePaid", f"${dollars:,}", "for all the hardware"),
         line("life", "5 years", "over which it is written off"),
         line("reserveShare", "10%", "of income after costs, kept to replace hardware"),
-        line("reserveTarget", f"${dollars // 5:,}", "until the reserve holds this much"),
+        line(
+            "reserveTarget", f"${dollars // RESERVE_PARTS:,}", "until the reserve holds this much"
+        ),
         "",
         "# For the outlook of what a share earns. An offering publishes it with its terms.",
         f"[{prefix}forecast]",

@@ -138,13 +138,19 @@ async def create(
     step = None
     if offered.is_final:
         await _require_terms(platform, offered, wanted, is_available_only)
-        if (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
-            text = f"Open cluster {cluster_id} for subscriptions."
-            step = platform.registry.step("openFunding", cluster_id, text=text)
+        step = await funding_step(platform, cluster_id)
     elif not trustees:
         role = roles.over(roles.TRUSTEE, cluster_id)
         step = platform.authority.step("grantRole", role, trustee or sender, 0, text=appointment)
     return Plan.of(step, terms=terms)
+
+
+async def funding_step(platform: Platform, cluster_id: int) -> Step | None:
+    """Return the step that opens the subscriptions, or None if they were opened before."""
+    if (await platform.cluster(cluster_id)).status is not ClusterStatus.PROPOSED:
+        return None
+    text = f"Open cluster {cluster_id} for subscriptions."
+    return platform.registry.step("openFunding", cluster_id, text=text)
 
 
 async def finalize(

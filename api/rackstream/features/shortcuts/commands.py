@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from rackstream.errors import InvalidInput, KeyRefused
+from rackstream.errors import InvalidInput
 from rackstream.features.platform.commands import dev
 from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.kit.cli.options import SixDecimals, Wallet
@@ -67,23 +67,15 @@ async def advance(run: Run, days: float, hours: float, seconds: float, waits: bo
 )
 async def fund(run: Run, wallet: Address, usd6: int) -> None:
     """Make a wallet ready to invest on a local chain: admit it, and give it gas and dollars."""
-    from rackstream.chain.signer import send_plan
     from rackstream.features.platform.plans import mint
-    from rackstream.features.shortcuts import accounts
+    from rackstream.features.shortcuts.role_play import RolePlay
     from rackstream.kit.local_node import give_gas, require_shortcuts
 
     platform = run.platform
     require_shortcuts(platform, "fund a wallet")
-    provider = await accounts.find_kyc_provider(platform)
-    minter = await accounts.find_minter(platform)
-    if provider is None or minter is None:
-        raise KeyRefused(
-            "this platform's officers are not test accounts. Its KYC provider runs"
-            " `rackstream investor admit`, and its deployer `rackstream dev mint`"
-        )
-    for account in (wallet, provider.address):
-        await give_gas(platform.client, account)
+    parties = await RolePlay.start(platform)
+    await give_gas(platform.client, wallet)
     if usd6:
-        await send_plan(platform, await mint(platform, minter.address, wallet, usd6), minter)
-    await send_plan(platform, await accounts.plan_admission(platform, provider, wallet), provider)
+        await parties.act(parties.minter.address, mint, wallet, usd6)
+    await parties.admit(wallet)
     run.say(f"{wallet} is admitted, has gas, and got {price(usd6)}.", amountUsd6=usd6)

@@ -7,12 +7,13 @@ and never posts one of its own. It keeps running, and indexes the reports as the
 from __future__ import annotations
 
 import asyncio
+import itertools
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
@@ -23,7 +24,7 @@ from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.errors import Conflict, TransactionRefused
+from rackstream.errors import ConfigurationError, Conflict, TransactionRefused
 from rackstream.features.shortcuts.bulk_reports import BulkReports
 from rackstream.features.shortcuts.hours import (
     AGENT,
@@ -34,7 +35,7 @@ from rackstream.features.shortcuts.hours import (
     local_reporters,
 )
 from rackstream.keys import well_known_key
-from rackstream.kit.local_node import give_gas
+from rackstream.kit.local_node import give_gas, require_shortcuts
 from rackstream.kit.processes import signals_deferred
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, ClusterId, Epoch
 
@@ -60,9 +61,12 @@ class MeasuredCluster:
     epochs: range
     specs: Mapping[int, ClusterSpec]
 
+    def spec_at(self, epoch: int) -> ClusterSpec:
+        return self.specs[max(since for since in self.specs if since <= epoch)]
+
     def metrics(self, epoch: int, hour: GpuHour) -> ClusterFigures:
         """The metrics of an hour in which all GPUs did the same, each rounded to nearest."""
-        spec = self.specs[max(since for since in self.specs if since <= epoch)]
+        spec = self.spec_at(epoch)
         contracted = spec.gpu_count * EPOCH_SECONDS
         busy = round(contracted * hour.utilisation)
         return ClusterFigures(
@@ -73,6 +77,20 @@ class MeasuredCluster:
             busy_gpu_seconds=busy,
             billable_gpu_seconds=busy,
         )
+
+
+class Call(NamedTuple):
+    """A step, and the key that signs it."""
+
+    step: Step
+    signer: Signer = Signer(well_known_key(AGENT_INDEX))
+
+
+async def require_fast_forward(platform: Platform, action: str) -> None:
+    """Raise NotLocal or ConfigurationError unless this chain can be fast-forwarded."""
+    require_shortcuts(platform, action)
+    if obstacle := await find_obstacle(platform):
+        raise ConfigurationError(f"days cannot be simulated, because {obstacle}")
 
 
 async def find_obstacle(platform: Platform) -> str | None:
@@ -90,7 +108,7 @@ async def find_obstacle(platform: Platform) -> str | None:
 
 @dataclass(kw_only=True)
 class FastForward:
-    """`epoch` is the next hour to report. The simulated agent's account sends all transactions."""
+    """`epoch` is the next hour to report."""
 
     platform: Platform
     agent: SimulatedAgent
@@ -125,10 +143,28 @@ class FastForward:
         while self.epoch < epoch:
             await self.pass_hours(min(epoch - self.epoch, HOURS_A_BLOCK), {})
 
+    async def idle_until(self, epoch: int) -> None:
+        """Report all hours before `epoch` as available, but not busy."""
+        hours = {
+            number: GpuHour.idle(cluster.spec_at(self.epoch))
+            for number, cluster in self.clusters.items()
+        }
+        while self.epoch < epoch:
+            await self.pass_hours(min(epoch - self.epoch, HOURS_A_BLOCK), hours)
+
+    async def idle_until_final(self, cluster_id: int, epoch: int) -> None:
+        """Like `idle_until`, but continue until the dispute window of `epoch` has passed."""
+        while (await self.platform.oracle.reading(cluster_id)).epoch < epoch:
+            if self.epoch > epoch + 2 + self.dispute_window_seconds // EPOCH_SECONDS:
+                raise Conflict(
+                    f"hour {epoch} of cluster {cluster_id} did not become final", value=epoch
+                )
+            await self.idle_until(self.epoch + 1)
+
     async def pass_hours(
-        self, count: int, hours: Mapping[int, GpuHour], steps: Sequence[Step] = ()
+        self, count: int, hours: Mapping[int, GpuHour], calls: Sequence[Call] = ()
     ) -> list[Log]:
-        """Report `count` hours, send `steps` at their end, and return the events.
+        """Report `count` hours, send `calls` at their end, and return the events.
 
         `hours` is keyed by cluster; the others are down. An interruption lets the block finish.
         """
@@ -142,7 +178,7 @@ class FastForward:
                 for number in self.clusters
             ]
         self.epoch += count
-        mining = asyncio.create_task(self._mine([*reporting, *steps]))
+        mining = asyncio.create_task(self._mine([*map(Call, reporting), *calls]))
         # Ctrl-C reaches the main thread as a signal, and a notebook's thread as a cancellation.
         is_main = threading.current_thread() is threading.main_thread()
         with signals_deferred() if is_main else nullcontext():
@@ -158,9 +194,9 @@ class FastForward:
         measured = (cluster for cluster in self.clusters.values() if epoch in cluster.epochs)
         return [cluster.metrics(epoch, hours.get(cluster.id, DOWN)) for cluster in measured]
 
-    async def _mine(self, steps: Sequence[Step]) -> list[Log]:
+    async def _mine(self, calls: Sequence[Call]) -> list[Log]:
         client = self.platform.client
-        signed = await self._sign(steps)
+        signed = await self._sign(calls)
         await client.request("evm_setAutomine", [False])
         try:
             hashes = [await client.send_raw(raw) for raw in signed]
@@ -168,31 +204,33 @@ class FastForward:
         finally:
             await client.request("evm_setAutomine", [True])
         logs: list[Log] = []
-        for step, tx_hash in zip(steps, hashes, strict=True):
+        for (step, signer), tx_hash in zip(calls, hashes, strict=True):
             receipt = await client.receipt(tx_hash)
             if receipt is None or not receipt.succeeded:
                 # The same call now raises the contract's own reason.
-                await simulate(self.platform, [step], AGENT)
+                await simulate(self.platform, [step], signer.address)
                 raise TransactionRefused(f"this step of a simulated day has failed: {step.text}")
             logs += receipt.logs
         return logs
 
-    async def _sign(self, steps: Sequence[Step]) -> list[bytes]:
+    async def _sign(self, calls: Sequence[Call]) -> list[bytes]:
         client = self.platform.client
-        signer = Signer(well_known_key(AGENT_INDEX))
+        # With equal fees, Anvil mines the transactions in the order in which they arrive.
         fees = await client.fees()
-        transactions = (
-            Transaction(
+        senders = {call.signer.address for call in calls}
+        nonces = {sender: itertools.count(await client.nonce_of(sender)) for sender in senders}
+        signed = []
+        for step, signer in calls:
+            transaction = Transaction(
                 chain_id=client.chain_id,
-                nonce=nonce,
+                nonce=next(nonces[signer.address]),
                 to=step.to,
                 data=step.data,
                 gas_limit=_CALL_GAS if step.to else _REPORTS_GAS,
                 fees=fees,
             )
-            for nonce, step in enumerate(steps, await client.nonce_of(AGENT))
-        )
-        return [sign_transaction(signer, transaction).raw for transaction in transactions]
+            signed.append(sign_transaction(signer, transaction).raw)
+        return signed
 
 
 def _reporter() -> Signer:

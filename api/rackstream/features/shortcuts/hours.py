@@ -90,6 +90,10 @@ class GpuHour:
             raise Malformed("watts of one GPU", float(watts), f"a number from 0 to {peak:,}")
         return cls(uptime, utilisation, watts)
 
+    @classmethod
+    def idle(cls, spec: ClusterSpec) -> GpuHour:
+        return cls(Fraction(1), Fraction(), Fraction(spec.gpu_idle_power_watts))
+
 
 DOWN: Final = GpuHour(Fraction(), Fraction(), Fraction())
 

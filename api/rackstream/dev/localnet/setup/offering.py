@@ -25,14 +25,16 @@ from rackstream.features.clusters.offering_terms import (
     OfferingPlan,
     SaleTerms,
 )
-from rackstream.features.offerings import creation, plans
+from rackstream.features.offerings import plans
 from rackstream.features.offerings.contract import Offering, OfferingTotals, Vehicle
+from rackstream.features.shortcuts.offering_setup import DELIVERY_NOTE, open_offering, plain_charter
+from rackstream.features.shortcuts.role_play import Planner
 from rackstream.formatting import dollars
+from rackstream.types import Address
 
 _EXCLUDED_COUNTRY = 900
 """The country that the offering excludes. No real country has this code, so no user is refused."""
 
-_DELIVERY_NOTE = hashlib.sha256(b"delivery note").digest()
 
 FIRST_PROSPECTUS = b"""Rackstream Cluster 1: prospectus
 
@@ -45,28 +47,33 @@ rest, and is repaid before the holders earn. The cluster sells inference and lea
 
 async def offer(actors: Actors, cluster_id: int, cluster: ClusterFile, sponsor: Account) -> None:
     """Register a cluster as `cluster_id`, fix its terms, and open the subscriptions."""
-    trustee = dev_accounts.account(TRUSTEE).address
-    await actors.run(REGISTRAR, creation.create, cluster, sponsor.address, trustee)
-    await actors.run(sponsor, creation.finalize, cluster_id, cluster)
-    registrar = dev_accounts.account(REGISTRAR).signer
-    await actors.chain.call(registrar, actors.platform.registry, "openFunding", cluster_id)
+    accounts = [dev_accounts.account(party) for party in (REGISTRAR, sponsor, TRUSTEE)]
+    by_address = {account.address: account for account in accounts}
+
+    async def act(sender: Address, planner: Planner, /, *arguments: object) -> None:
+        await actors.run(by_address[sender], planner, *arguments)
+
+    registrar, _, trustee = accounts
+    await open_offering(
+        act,
+        cluster_id,
+        cluster,
+        registrar=registrar.address,
+        sponsor=sponsor.address,
+        trustee=trustee.address,
+    )
 
 
 def charter_for(
     spec: Mapping[str, bytes | int], operator: Account, test_epochs: int
 ) -> CharterTerms:
-    """Build a charter without holding rules. It caps running costs at those in `spec`."""
-    return CharterTerms(
+    """Build a plain charter with the local system's transfer agent."""
+    transfer_agent = dev_accounts.account(dev_accounts.TRANSFER_AGENT)
+    return plain_charter(
+        spec,
         operator=operator.address,
-        transfer_agent=dev_accounts.account(dev_accounts.TRANSFER_AGENT).address,
-        max_tariff=int(spec["tariffUsd6PerKwh"]),
-        max_contracted_rate=int(spec["contractedRateUsd6PerGpuHour"]),
+        transfer_agent=transfer_agent.address,
         test_epochs=test_epochs,
-        min_holding=0,
-        max_holding=0,
-        max_holders=0,
-        locked_until=(0, 0, 0),
-        excluded_countries=(),
     )
 
 
@@ -142,7 +149,7 @@ class OfferingSetup:
             coin = actors.platform.stablecoin
             await self._chain.call(lender.signer, coin, "approve", facility, part)
         await self._chain.move_to(self._offered_at + local_financing.OFFERING_SECONDS)
-        await actors.run(TRUSTEE, cluster_plans.go_live, self._cluster_id, _DELIVERY_NOTE)
+        await actors.run(TRUSTEE, cluster_plans.go_live, self._cluster_id, DELIVERY_NOTE)
         await self._note("The trustee certifies the GPUs, and the cluster goes live")
         return LocalFinancing(
             offering=self._offering.address,

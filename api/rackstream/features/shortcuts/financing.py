@@ -1,0 +1,186 @@
+"""Finances a cluster on a local chain, through the real contracts.
+
+1. The sponsor opens an offering, and the holders subscribe.
+2. The offering closes, the shares are issued, and the trustee takes the cluster live.
+3. The GPUs pass an acceptance test of one hour, and the escrow pays the supplier.
+4. Sponsor and trustee open each loan, and its lender pays the supplier.
+
+Each stage reads the chain first, so the same call continues after an interruption.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterStatus
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
+from rackstream.errors import Conflict
+from rackstream.features.clusters import gpu_manifests
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.offering_terms import OfferingPlan, SaleTerms
+from rackstream.features.clusters.plans import go_live
+from rackstream.features.loans.contract import Facility
+from rackstream.features.loans.plans import borrowing, consents, lending
+from rackstream.features.loans.reader.vehicles import facilities_of
+from rackstream.features.offerings import plans as offerings
+from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
+from rackstream.features.offerings.reader.offerings import read_loan_limits
+from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.features.shortcuts.deal_terms import GRACE_DAYS, DealLoan, DealTerms
+from rackstream.features.shortcuts.fast_forward import FastForward
+from rackstream.features.shortcuts.offering_setup import DELIVERY_NOTE, open_offering, plain_charter
+from rackstream.features.shortcuts.role_play import RolePlay, StandIn
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import Address, ClusterId
+
+_MIN_OPEN_SECONDS: Final = 1_800
+"""An order can wait ten minutes for its confirmation, and the holders then need time to pay."""
+
+_DELIVERY_SECONDS: Final = 8 * SECONDS_A_DAY
+_PROSPECTUS: Final = hashlib.sha256(b"An offering on a local chain.").digest()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Financing:
+    """One deal and its parties. `say` shows the progress of a long wait."""
+
+    parties: RolePlay
+    cluster: ClusterFile
+    cluster_id: ClusterId
+    terms: DealTerms
+    registrar: Address
+    sponsor: Address
+    operator: Address
+    reporters: Sequence[str]
+    say: Callable[[str], None]
+
+    @property
+    def _platform(self) -> Platform:
+        return self.parties.platform
+
+    @property
+    def _offering(self) -> Offering:
+        return self._platform.get(Offering)
+
+    async def carry_out(self) -> None:
+        """Raises Conflict if the cluster exists with other terms."""
+        await self._offer()
+        vehicle = await vehicle_of(self._platform, self.cluster_id)
+        if (await self._platform.cluster(self.cluster_id)).status is ClusterStatus.FUNDING:
+            await self._sell_shares()
+            await self._go_live()
+        await self._pay_supplier(vehicle)
+        loans = zip(self.terms.loans, await facilities_of(vehicle), strict=True)
+        for rank, (loan, facility) in enumerate(loans, start=1):
+            await self._borrow(rank, loan, facility)
+
+    async def _offer(self) -> None:
+        closes_at = epoch_end(epoch_at(await self._platform.now() + _MIN_OPEN_SECONDS))
+        if await self._offering.state_of(self.cluster_id) is not OfferingState.NONE:
+            await self._require_same_terms()
+            if (await self._platform.cluster(self.cluster_id)).status is not ClusterStatus.PROPOSED:
+                return
+            closes_at = (await self._offering.terms_of(self.cluster_id)).closes_at
+        await open_offering(
+            self.parties.act,
+            self.cluster_id,
+            replace(self.cluster, offering=self._plan(closes_at)),
+            registrar=self.registrar,
+            sponsor=self.sponsor,
+            trustee=StandIn.TRUSTEE.address,
+        )
+
+    def _plan(self, closes_at: int) -> OfferingPlan:
+        terms = self.terms
+        sale = SaleTerms(
+            price_usd6=terms.share_price_usd6,
+            soft_cap=terms.shares,
+            hard_cap=terms.shares,
+            closes_at=closes_at,
+            deliver_by=closes_at + _DELIVERY_SECONDS,
+            on_order_bps=0,
+            payee=StandIn.SUPPLIER.address,
+            prospectus=_PROSPECTUS,
+        )
+        charter = plain_charter(
+            self.cluster.spec,
+            operator=self.operator,
+            transfer_agent=StandIn.TRANSFER_AGENT.address,
+            test_epochs=1,
+        )
+        limits = tuple(loan.limits for loan in terms.loans)
+        return OfferingPlan(sale, charter, limits, hardware_usd6=terms.raised_usd6)
+
+    async def _require_same_terms(self) -> None:
+        terms = self.terms
+        subscribed = 0
+        for holder, shares in terms.subscriptions.items():
+            if (await self._offering.subscription_of(self.cluster_id, holder)).shares == shares:
+                subscribed += shares
+        totals = await self._offering.totals_of(self.cluster_id)
+        limits = await read_loan_limits(Vehicle(self._platform.client, totals.vehicle))
+        has_same_loans = list(limits.values()) == [loan.limits for loan in terms.loans]
+        if subscribed != totals.subscribed_shares or not has_same_loans:
+            message = f"cluster {self.cluster_id} already exists, with other holders or loans"
+            raise Conflict(message, value=self.cluster_id)
+
+    async def _sell_shares(self) -> None:
+        parties = self.parties
+        cluster_id = self.cluster_id
+        for holder, shares in self.terms.subscriptions.items():
+            if not (await self._offering.subscription_of(cluster_id, holder)).shares:
+                await parties.admit(holder)
+                await parties.top_up(holder, shares * self.terms.share_price_usd6)
+                await parties.act(holder, offerings.subscribe, cluster_id, shares)
+        holders = list(self.terms.subscriptions)
+        await parties.confirm(offerings.allotment_step(self._offering, cluster_id, holders))
+        forward = await FastForward.start(self._platform, self.say)
+        await forward.idle_until(epoch_at((await self._offering.terms_of(cluster_id)).closes_at))
+        await parties.act(self.sponsor, offerings.allot, cluster_id)
+
+    async def _go_live(self) -> None:
+        assert self.cluster.gpus is not None, "the caller has checked it"
+        gpu_manifests.submit_to_any(self.reporters, self.cluster.gpus)
+        await self.parties.act(StandIn.TRUSTEE.address, go_live, self.cluster_id, DELIVERY_NOTE)
+
+    async def _pay_supplier(self, vehicle: Vehicle) -> None:
+        acceptance = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
+        # An interruption can leave hours of downtime. They fail one test, and the next one begins.
+        while not (await vehicle.hardware()).passed_at:
+            await self.parties.confirm(acceptance)
+            forward = await FastForward.start(self._platform, self.say)
+            await forward.idle_until_final(self.cluster_id, await vehicle.test_ends_with())
+            await self.parties.send(self.sponsor, acceptance)
+            await forward.wait_until_indexed()
+        if await self._offering.releasable_usd6(self.cluster_id):
+            await self.parties.act(self.sponsor, offerings.pay_supplier, self.cluster_id)
+
+    async def _borrow(self, rank: int, loan: DealLoan, facility: Facility) -> None:
+        parties = self.parties
+        state = await facility.loan()
+        if state.lent_usd6:
+            return
+        now = await self._platform.now()
+        if state.terms.lend_until <= now:
+            wanted = borrowing.WantedLoan(
+                principal_usd6=loan.principal_usd6,
+                rate_bps=loan.rate_bps,
+                periods=loan.periods,
+                repayment="level",
+                lend_until=epoch_end(epoch_at(now)) + SECONDS_A_DAY,
+                grace_days=GRACE_DAYS,
+                payee=StandIn.SUPPLIER.address,
+            )
+            call = await borrowing.opening(
+                self._platform, self.cluster_id, rank, wanted, beyond_income=True
+            )
+            for party in (self.sponsor, StandIn.TRUSTEE.address):
+                await parties.act(party, consents.agree, self.cluster_id, call)
+            await parties.act(self.sponsor, consents.execute, self.cluster_id, call.id.hex())
+        await parties.admit(loan.lender)
+        await parties.top_up(loan.lender, loan.principal_usd6)
+        await parties.act(loan.lender, lending.fund, self.cluster_id, rank, loan.principal_usd6)

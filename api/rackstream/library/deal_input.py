@@ -1,0 +1,84 @@
+"""Checks the arguments with which `create_cluster` raises money."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from pydantic.alias_generators import to_camel
+
+from rackstream.config_files import check_keys
+from rackstream.errors import InvalidInput, Malformed, Oversized
+from rackstream.features.clusters.offering_terms import (
+    MAX_LOANS,
+    MAX_PRINCIPAL_USD6,
+    MIN_PRINCIPAL_USD6,
+)
+from rackstream.features.clusters.terms import MAX_RATE, PERCENT, SHORTEST_TERM, Term
+from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
+from rackstream.formatting import UNIT, price, shares
+from rackstream.library import values
+from rackstream.types import Address
+
+_LOAN_KEYS: Final = ("lender", "dollars", "rate", "months")
+_RATE: Final = Term("rate", "rate", PERCENT, MAX_RATE.limits)
+_FORECAST_ALIASES: Final = {"rent": "price", "utilization": "utilisation"}
+
+
+def deal_terms(holders: Mapping[Address, int], share_price: object, loans: object) -> DealTerms:
+    """`holders` are in 10⁻⁶ shares. Raises InvalidInput."""
+    price_usd6 = values.dollars("share_price", share_price)
+    if not price_usd6:
+        raise Malformed("share_price", share_price, "a price above zero, such as 100")
+    if not holders:
+        raise InvalidInput("share_price needs the buyers, such as holders={'TEST::1': 500}")
+    for holder, units in holders.items():
+        if units % UNIT:
+            whole = max(units // UNIT, 1)
+            raise InvalidInput(
+                f"an offering sells whole shares: give {holder} {whole:,}, not {shares(units)}",
+                value=units,
+                limit=whole * UNIT,
+            )
+    listed = loans if isinstance(loans, list | tuple) else [loans]
+    if len(listed) > MAX_LOANS:
+        raise Oversized("loans", len(listed), MAX_LOANS)
+    return DealTerms(
+        share_price_usd6=price_usd6,
+        subscriptions={holder: units // UNIT for holder, units in holders.items()},
+        loans=[_loan(loan) for loan in listed],
+    )
+
+
+def _loan(given: object) -> DealLoan:
+    expected = f"a dictionary with the keys {', '.join(_LOAN_KEYS)}"
+    if not isinstance(given, Mapping):
+        raise Malformed("a loan", given, expected)
+    check_keys(map(str, given), _LOAN_KEYS, "a loan")
+    if missing := [key for key in _LOAN_KEYS if key not in given]:
+        raise InvalidInput(f"a loan lacks {missing[0]!r}: give {expected}", value=missing[0])
+    usd6 = values.dollars("dollars", given["dollars"])
+    if not MIN_PRINCIPAL_USD6 <= usd6 <= MAX_PRINCIPAL_USD6:
+        limits = f"{price(MIN_PRINCIPAL_USD6)} to {price(MAX_PRINCIPAL_USD6)}"
+        raise Malformed("a loan's amount", given["dollars"], limits)
+    return DealLoan(
+        lender=values.address("lender", given["lender"]),
+        principal_usd6=usd6,
+        rate_bps=_RATE.read({"rate": values.percentage("rate", given["rate"])}),
+        periods=values.count("months", given["months"], SHORTEST_TERM.limits),
+    )
+
+
+def forecast_section(name: str, given: object) -> dict[str, str]:
+    """Convert a rent, or a dictionary of the keywords of `simulate`, to a file's `[forecast]`."""
+    entries = given if isinstance(given, Mapping) else {"rent": given}
+    section = {}
+    for keyword, value in entries.items():
+        key = _FORECAST_ALIASES.get(keyword, to_camel(str(keyword)))
+        if key == "utilisation":
+            section[key] = f"{float(values.share_of_time(keyword, value)):.2%}"
+        else:
+            section[key] = values.number(keyword, value)
+    if section.keys() <= {"utilisation"}:
+        raise Malformed(name, given, "a rent, as in {'rent': 2.40, 'utilisation': 0.9}")
+    return section

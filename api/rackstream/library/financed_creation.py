@@ -1,0 +1,131 @@
+"""The order behind `create_cluster(share_price=…)`. One confirmation covers the whole deal."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rackstream.chain import roles
+from rackstream.chain.plan import OutOfDate, Plan
+from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.errors import Conflict, InvalidInput, KeyRefused
+from rackstream.features.clusters import held_chips
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.offerings.creation import find_offered
+from rackstream.features.shortcuts import accounts, hours
+from rackstream.features.shortcuts.deal_terms import DealTerms
+from rackstream.features.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
+from rackstream.features.shortcuts.financing import Financing
+from rackstream.features.shortcuts.role_play import Confirmation, RolePlay, StandIn
+from rackstream.formatting import counted, percent, price
+from rackstream.kit.cli.needs import Needs
+from rackstream.kit.cli.nouns import Verb
+from rackstream.kit.cli.run import Run
+from rackstream.library.cluster_creation import id_for
+from rackstream.library.cluster_draft import ClusterDraft
+from rackstream.library.orders import VALID_SECONDS
+from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
+
+
+async def _create(
+    run: Run,
+    draft: ClusterDraft,
+    *,
+    issuer: Address | None,
+    operator: Address | None,
+    reporter: str | None,
+) -> None:
+    platform = run.platform
+    deal = draft.deal
+    assert deal is not None
+    await require_fast_forward(platform, "play the parties of an offering")
+    cluster = draft.cluster(hours.AGENT)
+    if cluster.gpus is None:
+        raise InvalidInput("the acceptance test needs the GPUs: pass gpus, or a gpuManifest")
+    registrar = await accounts.find_officer(platform, roles.REGISTRAR_ROLE)
+    if registrar is None:
+        raise KeyRefused("the registrar is not a test account: use `rackstream offering create`")
+    # Sponsor and operator have no vote, so a holder gets neither role by default.
+    default_sponsor = StandIn.SPONSOR.address if run.address in deal.subscriptions else run.address
+    sponsor = issuer or cluster.issuer or default_sponsor
+    cluster_id = await _cluster_id(platform, cluster, sponsor)
+    gpus = GpuSet(cluster_id, cluster.gpus)
+    reporters = [reporter] if reporter else hours.local_reporters(platform)
+    held_chips.require_free(reporters[0], gpus)
+    planned_at = await platform.now()
+
+    async def recheck() -> None:
+        if await _cluster_id(platform, cluster, sponsor) != cluster_id:
+            raise OutOfDate("another cluster was registered")
+        if await platform.now() > planned_at + VALID_SECONDS:
+            raise OutOfDate("the chain's clock has moved")
+
+    order = Plan(
+        terms=[
+            *_terms(cluster, deal, sponsor=sponsor, operator=operator or sponsor),
+            *draft.cautions(),
+        ],
+        later=["Sell the shares, take the cluster live, test its GPUs, and draw any loans."],
+        recheck=recheck,
+    )
+    financing = Financing(
+        parties=await RolePlay.start(platform, Confirmation(run, order)),
+        cluster=replace(cluster, gpus=gpus),
+        cluster_id=cluster_id,
+        terms=deal,
+        registrar=registrar.address,
+        sponsor=sponsor,
+        operator=operator or sponsor,
+        reporters=reporters,
+        say=run.warn,
+    )
+    await financing.carry_out()
+    await _say_result(run, financing, seconds=await platform.now() - planned_at)
+
+
+create = Verb("create", _create, Needs("the issuer"))
+
+
+async def _cluster_id(platform: Platform, cluster: ClusterFile, sponsor: Address) -> ClusterId:
+    offered = await find_offered(platform, cluster, sponsor)
+    cluster_id = await id_for(platform, cluster, offered.cluster_id if offered else None)
+    if cluster_id > MAX_CLUSTERS:
+        message = f"share_price works for the first {MAX_CLUSTERS} clusters of a chain"
+        raise Conflict(message, value=cluster_id, limit=MAX_CLUSTERS)
+    return cluster_id
+
+
+def _terms(
+    cluster: ClusterFile, deal: DealTerms, *, sponsor: Address, operator: Address
+) -> list[str]:
+    terms = [*cluster.describe_terms(), *deal.describe()]
+    forecast = cluster.forecast
+    if forecast.is_stated:
+        terms.append(
+            f"The offering publishes a forecast: {percent(forecast.utilisation_bps, BPS)} of the"
+            f" GPU-hours are sold, at {price(forecast.price_usd6)} each."
+        )
+    return [
+        *terms,
+        f"The sponsor is {sponsor}, and the operator is {operator}.",
+        "Test accounts play the trustee and the supplier. Missing test dollars are minted.",
+        "The chain's clock moves forward by a few hours. All clusters are idle meanwhile.",
+        *(f"Caution: {text}" for text in cluster.warnings()),
+    ]
+
+
+async def _say_result(run: Run, financing: Financing, seconds: int) -> None:
+    deal = financing.terms
+    cluster_id = financing.cluster_id
+    state = await run.platform.cluster(cluster_id)
+    run.say(
+        f"Cluster {cluster_id} ({financing.cluster.symbol}) is {state.status.name.lower()}. It"
+        f" raised {price(deal.equity_usd6)} of equity and {price(deal.debt_usd6)} of debt. Its"
+        f" share is {state.share}.",
+        clusterId=cluster_id,
+        share=state.share,
+        status=state.status,
+    )
+    if run.steps:
+        took = counted(round(seconds / EPOCH_SECONDS), "hour")
+        run.say(f"The offering and the acceptance test took {took} of chain time.", seconds=seconds)
