@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, cast
 from rackstream.errors import TableRefused
 from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.layout import NO_LAYOUT, Layout
+from rackstream.tables.long_lines import PIECE_CHARS
 from rackstream.tables.workbook import workbook_sheets
 
 MAX_ROWS: Final = 50_000_000
@@ -23,10 +24,7 @@ MAX_ROWS: Final = 50_000_000
 MAX_BYTES: Final = 10**10
 """The maximum size of an unpacked CSV file."""
 
-_MAX_LINE: Final = 2**20
-"""The maximum length of a line. A longer line is split into several rows. These rows are then
-refused, because they have the wrong number of cells."""
-
+_CHUNK_BYTES: Final = 2**20
 _PROGRESS_ROWS: Final = 10_000
 _START_BYTES: Final = 5_000
 _SNIFFED_BYTES: Final = 512
@@ -138,7 +136,7 @@ def _text_lines(file: BufferedReader, observer: Observer) -> Iterator[str]:
         encoding = _encoding(start)
         errors = "surrogateescape" if encoding.startswith("utf-8") else "strict"
         with TextIOWrapper(content, encoding=encoding, errors=errors, newline="") as text:
-            for line in iter(partial(text.readline, _MAX_LINE), ""):
+            for line in iter(partial(text.readline, PIECE_CHARS), ""):
                 if row > MAX_ROWS:
                     raise _too_long()
                 if not row % _PROGRESS_ROWS and row <= rows:
@@ -161,7 +159,7 @@ def _count_rows(content: BufferedReader | gzip.GzipFile, observer: Observer) -> 
     start = ""
     # Damage is reported later, by the pass that knows the row.
     with suppress(*_DAMAGED):
-        for chunk in iter(partial(content.read, _MAX_LINE), b""):
+        for chunk in iter(partial(content.read, _CHUNK_BYTES), b""):
             start = start or chunk[:_START_BYTES].decode("utf-8-sig", errors="replace")
             size += len(chunk)
             observer.check_size(start, size)

@@ -6,9 +6,13 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
+from itertools import chain, islice
 from typing import Final
 
 from rackstream.errors import TableRefused
+from rackstream.tables.header import HEADER_ROWS
+
+MAX_DOCUMENT_CHARS: Final = 100_000_000
 
 _NO_RECORD: Final = re.compile(r"[\[\]]?|```\w*|//.*")
 """Matches lines without a record: empty ones, comments, and the brackets of a JSON list."""
@@ -32,6 +36,33 @@ def json_rows(
     TableRefused."""
     for row, cells in _objects(lines, decimal_mark):
         yield row, [cells.get(name, "") for name in names]
+
+
+def unwrapped(lines: Iterable[str]) -> Iterator[str]:
+    """Convert a JSON document to JSON Lines, if it is a list of objects or has one as its `data`.
+    Any other text, and a document above `MAX_DOCUMENT_CHARS`, is passed on as it is."""
+    rest = iter(lines)
+    start = list(islice(rest, HEADER_ROWS))
+    if not is_json(start):
+        return chain(start, rest)
+    size = sum(map(len, start))
+    for line in rest:
+        start.append(line)
+        size += len(line)
+        if size > MAX_DOCUMENT_CHARS:
+            return chain(start, rest)
+    try:
+        document = json.loads("".join(start))
+    except (ValueError, RecursionError):
+        return iter(start)
+    records = document.get("data") if isinstance(document, dict) else document
+    if not isinstance(records, list) or not all(isinstance(record, dict) for record in records):
+        return iter(start)
+    # A key that is null in the first rows must still become a column.
+    return (
+        json.dumps({key: "" if value is None else value for key, value in record.items()}) + "\n"
+        for record in records
+    )
 
 
 def _objects(lines: Iterable[str], decimal_mark: str) -> Iterator[tuple[int, dict[str, str]]]:

@@ -15,6 +15,7 @@ from rackstream.tables.columns import Column, Place, name_and_unit, with_layout
 from rackstream.tables.header import HEADER_ROWS, Header, shown
 from rackstream.tables.json_lines import is_json, json_names, json_rows
 from rackstream.tables.layout import NO_LAYOUT, Layout
+from rackstream.tables.long_lines import MAX_LINE_CHARS, MAX_READ_CHARS, whole_lines
 
 MAX_EMPTY_ROWS: Final = 1_100_000
 """The most empty rows allowed. This exceeds a full sheet, as spreadsheets may save unused rows."""
@@ -85,7 +86,9 @@ class Rows:
     ) -> None:
         self._is_note = is_note
         self.layout = layout
-        rest = iter(lines)
+        # The csv module has one limit for the whole process, so never lower it.
+        csv.field_size_limit(max(csv.field_size_limit(), MAX_LINE_CHARS))
+        rest = whole_lines(lines)
         start = list(islice(rest, HEADER_ROWS))
         wanted = with_layout(columns, layout)
         self._header = header_of(start, wanted)
@@ -177,7 +180,11 @@ class Rows:
                 fields = self._fitted(fields, row)
             fields.append("")
             cells = chosen(fields)
-            if not any(cells) or cells == header:
+            size = len("".join(cells))
+            if size > MAX_READ_CHARS:
+                rule = f"the cells to read have {size:,} characters, more than {MAX_READ_CHARS:,}"
+                raise TableRefused(rule, row=row, value=size, limit=MAX_READ_CHARS)
+            if not size or cells == header:
                 empty += 1
                 if empty > MAX_EMPTY_ROWS:
                     raise TableRefused(

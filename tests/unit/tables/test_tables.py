@@ -192,5 +192,14 @@ def test_rows__endless_empty_rows__are_refused(monkeypatch):
 
 def test_table__endless_line__is_refused_before_it_is_read(tmp_path):
     content = gzip.compress(b"value,at\n" + b"1" * 50_000_000)
-    with pytest.raises(TableRefused, match="row 2: not CSV: field larger than field limit"):
+    with pytest.raises(TableRefused, match="row 2: the line has more than 16,000,000 characters"):
         rows_of(tmp_path / "a.csv.gz", content)
+
+
+@pytest.mark.parametrize("padding", ["", "x"])
+def test_table__a_long_cell__is_refused_only_if_it_is_read(tmp_path, padding):
+    row = '1,2,"' + padding + '""' * 600_000 + '"\n'
+    path = tmp_path / "a.csv"
+    assert rows_of(path, f"value,at,prompt\n{row}".encode()) == rows_of(path, b"value,at\n1,2\n")
+    with pytest.raises(TableRefused, match="row 2: the cells to read have 600,00"):
+        rows_of(path, f"value,prompt,at\n{row}".encode())

@@ -40,8 +40,9 @@ class SaleNote:
     requests: int | None = None
 
     def __post_init__(self) -> None:
-        is_text = self.model.strip() and self.model.isprintable()
-        if not is_text or len(self.model.encode()) > MAX_MODEL_BYTES:
+        if unprintable := [char for char in self.model if not char.isprintable()]:
+            raise Malformed("model", self.model, f"a name without the character {unprintable[0]!r}")
+        if not self.model.strip() or len(self.model.encode()) > MAX_MODEL_BYTES:
             raise Malformed("model", self.model, f"a name of 1 to {MAX_MODEL_BYTES} bytes")
         for name, count in self.counts.items():
             if count is not None and not 0 <= count <= MAX_COUNT:
@@ -54,6 +55,13 @@ class SaleNote:
             "input tokens": self.input_tokens,
             "output tokens": self.output_tokens,
         }
+
+    def scaled_down(self, part: int, whole: int) -> SaleNote:
+        """Return the note for a part of the payment. Counts are rounded down."""
+        requests, inputs, outputs = (
+            None if count is None else count * part // whole for count in self.counts.values()
+        )
+        return SaleNote(self.model, inputs, outputs, requests=requests)
 
     def pack(self) -> bytes:
         name = self.model.encode()

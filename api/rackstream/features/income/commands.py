@@ -128,7 +128,7 @@ def distribute_step(cluster_id: int) -> str:
 
 @income.sends("import", signer="the cluster's first operator")
 @cluster_argument
-@click.argument("path", metavar="FILE", type=InputFile())
+@click.argument("paths", metavar="FILE...", type=InputFile(), nargs=-1, required=True)
 @click.option(
     "--machine",
     "machines",
@@ -198,13 +198,13 @@ def distribute_step(cluster_id: int) -> str:
 @click.option(
     "--separate-income",
     is_flag=True,
-    help="Also pay days that were paid the other way, with or without --sales.",
+    help="This is different money from what other files have paid for the same days.",
 )
 @layout_option("amount=Gross,reference=Order")
 async def import_statement(
     run: Run,
     cluster_id: int,
-    path: Path,
+    paths: tuple[Path, ...],
     machines: tuple[int, ...],
     days: int,
     counted: tuple[str, ...],
@@ -225,6 +225,8 @@ async def import_statement(
     FILE is an export of Stripe, PayPal, Xero or QuickBooks, the output of `vastai show earnings
     --raw`, or a bank's export or any other table with dates and amounts. A line is skipped if it
     was already paid, from whichever account.
+
+    With --sales, name all files that have requests of the same days.
     """
     from rackstream.chain.signer import use_up_nonces
     from rackstream.features.income.plans.imports import (
@@ -234,9 +236,9 @@ async def import_statement(
     )
     from rackstream.features.income.statement_file import read_statement
     from rackstream.features.income.statements.choices import Choices, Condition
-    from rackstream.features.income.statements.comparison import compare, read_payments
-    from rackstream.features.income.statements.litellm import read_sales
-    from rackstream.features.income.statements.paid_days import paid_another_way
+    from rackstream.features.income.statements.comparison import read_payments
+    from rackstream.features.income.statements.paid_days import find_due
+    from rackstream.features.income.statements.sales import read_sales
 
     platform = run.platform
     today = await run.platform.now() // SECONDS_A_DAY
@@ -248,24 +250,19 @@ async def import_statement(
         raise InvalidInput("with --sales, choose rows only by --model and --where")
     if models and not sales:
         raise InvalidInput("--model needs --sales")
+    if len(paths) > 1 and not sales:
+        raise InvalidInput("several files need --sales: import other statements one at a time")
     if sales:
         lines, summary = read_sales(
-            path, today, layout, models=models, conditions=choices.conditions
+            paths, today, layout, models=models, conditions=choices.conditions
         )
     else:
-        lines, summary = read_statement(path, today, layout, machines, choices)
+        lines, summary = read_statement(paths[0], today, layout, machines, choices)
 
     async def compared() -> Comparison:
         payments = await read_payments(platform, cluster_id, lines)
-        other_way = () if separate_income else paid_another_way(lines, payments, summary.sales_ids)
-        return compare(
-            lines,
-            payments,
-            summary.withdrawn,
-            top_up=top_up,
-            new=new,
-            skipped=summary.skipped,
-            other_way=other_way,
+        return find_due(
+            lines, summary, payments, top_up=top_up, new=new, is_separate_income=separate_income
         )
 
     async def require_unpaid() -> None:
@@ -274,8 +271,6 @@ async def import_statement(
 
     nonce = await platform.client.nonce_of(run.address)
     found = await compared()
-    if found.shares_days and summary.overlap_warning:
-        found.warnings.append(summary.overlap_warning)
     _show_statement(run, len(lines), summary, found)
     if found.due and not other_account:
         await require_importer(platform, run.address, cluster_id)
@@ -323,9 +318,7 @@ def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -
         run.warn(text)
     if found.changed:
         run.warn("warning: " + "\n  ".join(abridged(found.changed, _CHANGES_SHOWN)))
-    left_out = dict(+summary.left_out)
-    if found.other_way_usd6:
-        left_out["the days were paid another way"] = found.other_way_usd6
+    left_out = summary.left_out + found.left_out
     due = sum(found.due.values())
     held = summary.total_usd6 - sum(left_out.values()) - found.paid_usd6 - due
     parts = {
@@ -337,6 +330,12 @@ def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -
     }
     for name, usd6 in parts.items():
         run.warn(f"{price(usd6):>16}  {name}")
+    if found.other_lines_usd6:
+        run.warn(
+            f"Lines that are not in this file have already paid {price(found.other_lines_usd6)} for"
+            " the same days. Check that this is different money."
+        )
+    run.report(otherLinesUsd6=found.other_lines_usd6)
     run.report(format=summary.format, columns=summary.columns, inFileUsd6=summary.total_usd6)
     reasons = [{"reason": reason, "amountUsd6": usd6} for reason, usd6 in left_out.items()]
     run.report(leftOut=reasons, paidBeforeUsd6=found.paid_usd6, changedUsd6=held, toPayUsd6=due)

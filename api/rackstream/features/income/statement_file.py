@@ -12,11 +12,12 @@ from rackstream.errors import TableRefused
 from rackstream.features.income.statements.choices import NO_CHOICES, Choices
 from rackstream.features.income.statements.formats import REQUIRED, format_of, required_columns
 from rackstream.features.income.statements.lines import Line, Summary
+from rackstream.features.income.statements.litellm import is_litellm
 from rackstream.features.income.statements.table import MAX_ROWS, TableReader
 from rackstream.features.income.statements.vast import is_vast, read_earnings
 from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.files import table_lines
-from rackstream.tables.header import HEADER_ROWS
+from rackstream.tables.header import HEADER_ROWS, Header
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.rows import header_of
 
@@ -35,31 +36,44 @@ def read_statement(
     cluster's machine ids at Vast.ai. Raises InvalidInput."""
     named = {key: name for key, name in layout.columns.items() if key in REQUIRED}
     finding = replace(layout, columns=named)
-    strict = required_columns()
-    lenient = [replace(column, is_required=column.key != "reference") for column in strict]
     # A sheet or header with references is preferred to one without.
     try:
-        start, rest = _opened(path, strict, finding)
+        start, rest = _opened(path, required_columns(), finding)
     except TableRefused:
         if not path.is_file():
             raise
-        start, rest = _opened(path, lenient, finding)
+        start, rest = _opened(path, _lenient_columns(), finding)
     if is_vast(start):
         if choices.conditions:
             raise TableRefused("--where is for tables: use --machine")
         return read_earnings(chain(start, rest), set(machines), today)
     if machines:
         raise TableRefused("--machine is for Vast.ai's earnings: use --where COLUMN=VALUE")
+    try:
+        header, required = _find_header(start, finding)
+        form = format_of(header.names)
+        reader = TableReader(chain(start, rest), form, layout, choices, required=required)
+    except TableRefused:
+        if is_litellm(start) and not layout.columns:
+            raise TableRefused("the file looks like LiteLLM's log or export: add --sales") from None
+        raise
+    return reader.lines(today), reader.summary
+
+
+def _find_header(start: list[str], finding: Layout) -> tuple[Header, Collection[str]]:
+    """Find the header, and the keys of the columns that it must have."""
     required: Collection[str] = REQUIRED
-    header = header_of(start, with_layout(strict, finding))
+    header = header_of(start, with_layout(required_columns(), finding))
     if not header.is_complete:
-        header = header_of(start, with_layout(lenient, finding))
+        header = header_of(start, with_layout(_lenient_columns(), finding))
         # Two columns of references are an error, not a table without any.
         if not any(places for column, places in header.places.items() if column.key == "reference"):
             required = ("date", "amount")
-    form = format_of(header.names)
-    reader = TableReader(chain(start, rest), form, layout, choices, required=required)
-    return reader.lines(today), reader.summary
+    return header, required
+
+
+def _lenient_columns() -> list[Column]:
+    return [replace(column, is_required=column.key != "reference") for column in required_columns()]
 
 
 def _opened(path: Path, columns: list[Column], layout: Layout) -> tuple[list[str], Iterator[str]]:

@@ -102,3 +102,27 @@ def test_compare__another_cell_names_a_paid_reference__warns(read, name, old, ne
     lines, _ = read(name, old, new)
     (warning,) = compare(lines, {line_id(paid_as): Paid(10**6)}, {}).warnings
     assert f"its row names {paid_as!r}, for which $1.00 was paid" in warning
+
+
+@pytest.mark.parametrize("top_up", [False, True])
+def test_compare__a_charge_whose_balance_transaction_was_paid__is_that_payment(tmp_path, top_up):
+    path = tmp_path / "charges.csv"
+    path.write_text(
+        "id,object,amount,amount_refunded,created,balance_transaction\n"
+        "ch_1,charge,10000,0,1794650000,txn_1\nch_2,charge,500,0,1794650000,txn_2\n"
+    )
+    lines, _ = read_statement(path, TODAY)
+
+    found = compare(lines, {line_id("txn_1"): Paid(97 * 10**6)}, {}, top_up=top_up)
+
+    assert [line.reference for line in found.due] == ["ch_2"]
+    assert (found.renamed, found.changed, found.warnings) == ({"ch_1": "txn_1"}, [], [])
+    assert (found.paid_usd6, found.left_out.total()) == (97 * 10**6, 3 * 10**6)
+
+
+@pytest.mark.parametrize(("other", "day"), [("Shipped", 20_454), ("Paid date", 20_455)])
+def test_read_statement__datetime__is_the_date_if_there_is_no_other(tmp_path, other, day):
+    path = tmp_path / "file"
+    path.write_text(f"Datetime,{other},Amount\n2026-01-01T10:00:00,2026-01-02,5\n")
+    (line,), _ = read_statement(path, TODAY)
+    assert line.days.start == day

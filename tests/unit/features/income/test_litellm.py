@@ -6,12 +6,14 @@ from random import Random
 import pytest
 
 from rackstream.errors import InvalidInput
+from rackstream.features.income.statement_file import read_statement
 from rackstream.features.income.statements.choices import Condition
-from rackstream.features.income.statements.litellm import read_sales
+from rackstream.features.income.statements.sales import read_sales
 
 TODAY = 20_456  # 2026-01-03
 LOG = "request_id,spend,prompt_tokens,completion_tokens,startTime,model,status\n"
 EXPORT = "Date,Team,Team ID,Spend ($),Successful Requests,Prompt Tokens,Completion Tokens\n"
+ENTITIES = "date,entity_id,api_key,user_id,model,spend,prompt_tokens\n"
 BY_MODEL = "Date,Team ID,Model,Spend ($),Successful,Total Tokens\n"
 
 
@@ -19,7 +21,7 @@ BY_MODEL = "Date,Team ID,Model,Spend ($),Successful,Total Tokens\n"
 def read(tmp_path):
     def read(text, encoding="utf-8", **options):
         (tmp_path / "file").write_text(text, encoding)
-        return read_sales(tmp_path / "file", TODAY, **options)
+        return read_sales([tmp_path / "file"], TODAY, **options)
 
     return read
 
@@ -65,9 +67,50 @@ def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
         (BY_MODEL + "2026-01-01,1,a,5,3,90\n2026-01-01,1,b,5,3,90\n", "repeat a team's total"),
         (EXPORT + "2026-01-01,a,1,-5,1,1,1\n", "spend in row 2"),
         (EXPORT + "2026-01-01,a,1,5,1,many,1\n", "'many' is no whole number"),
+        (LOG + "a,1,1,1,2026-01-01 10:00:00,a\tb,\n", r"row 2: .* the character '\\t'"),
+        (ENTITIES + "2026-01-01,User-Agent: x,,,,5,1\n2026-01-01,b,,,,5,1\n", "choose one tag"),
+        (ENTITIES + "2026-01-01,a,,,,5,1\n2026-01-01,a,,,llama,5,1\n", "another type of export"),
         (EXPORT.replace("$", "EUR") + "2026-01-01,a,1,5,1,1,1\n", "EUR"),
     ],
 )
 def test_read_sales__doubtful_file__names_the_cause(read, text, cause):
     with pytest.raises(InvalidInput, match=cause):
         read(text)
+
+
+def test_read_sales__joined_exports_with_empty_models__count_each_key_once(read):
+    rows = "2026-01-01,a,k1,,,5,1\n2026-01-01,a,k2,,,5,1\n"
+    (line,), _ = read(ENTITIES + rows + ENTITIES + rows, models=["llama"])
+    assert (line.usd6, line.note.model) == (10_000_000, "llama")
+
+
+def test_read_sales__several_providers__shows_the_sum_of_each_server(read):
+    _, summary = read(
+        "startTime,spend,api_base,custom_llm_provider\n"
+        "2026-01-01 00:00:00,1,http://gpu,hosted_vllm\n2026-01-01 23:59:00,9,http://far,other\n"
+    )
+    (warning,) = summary.warnings
+    assert "--where api_base=" in warning
+    assert "$9.00  'http://far'" in summary.notes[-1]
+
+
+@pytest.mark.parametrize(
+    ("hours", "spend", "cause"),
+    [
+        (range(8, 24), 1, "The log begins at 2026-01-01 08:30 UTC, but"),
+        (range(16), 1, "The log ends at 2026-01-01 15:30 UTC, but"),
+        (range(24), 0, "a model without a price"),
+    ],
+)
+def test_read_sales__income_may_be_missing__warns(read, hours, spend, cause):
+    rows = (f"r{hour},{spend},1,1,2026-01-01 {hour:02}:30:00,llama,\n" for hour in hours)
+    _, summary = read(LOG + "".join(rows))
+    (warning,) = summary.warnings
+    assert cause in warning
+
+
+@pytest.mark.parametrize("text", [LOG, EXPORT, ENTITIES, '[{"spend": 1, "prompt_tokens": 1}]'])
+def test_read_statement__a_file_of_litellm__advises_sales(tmp_path, text):
+    (tmp_path / "file").write_text(text)
+    with pytest.raises(InvalidInput, match="add --sales"):
+        read_statement(tmp_path / "file", TODAY)

@@ -103,6 +103,27 @@ def test_import__another_model_and_a_top_up__count_each_token_once(imported, ter
     assert sold(terminal) == [("invoice", "llama", 40, 4), ("invoice", "qwen", 20, 2)]
 
 
+def test_import__a_day_in_two_logs__is_paid_in_full(imported, tmp_path):
+    evening = tmp_path / "evening.csv"
+    evening.write_text(f"{LOG}c,7,70,7,{ago(2)} 23:00:00,llama,\n")
+
+    assert imported(REQUESTS, "--sales") == 5
+    assert imported(REQUESTS, f"{evening} --sales --top-up") == 7
+
+
+def test_import__another_source_for_a_day__shows_what_was_paid(
+    imported, terminal, operator, tmp_path
+):
+    imported("date,amount,reference\n{day},60,INV-1\n", "--days 30")
+    bank = tmp_path / "bank.csv"
+    bank.write_text(f"date,amount,reference\n{ago(5)},9,B-1\n")
+
+    result = terminal.run(f"income import 1 {bank}", operator)
+
+    assert "have already paid $2.00 for the same days" in result.stderr
+    assert "$9.00 paid to cluster 1" in result.stdout
+
+
 @pytest.fixture
 def printed(terminal, operator):
     terminal.ok("income pay 1 --dollars 4 --model [/b]<i> --input-tokens 2500000", operator)

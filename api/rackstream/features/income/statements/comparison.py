@@ -8,6 +8,7 @@ reference that has probably grown (`days.py`).
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from unicodedata import normalize
@@ -19,7 +20,7 @@ from rackstream.errors import Conflict
 from rackstream.features.income.statements.days import match_days
 from rackstream.features.income.statements.doubts import Doubts
 from rackstream.features.income.statements.lines import Line, Paid, dated, describe_days, stand_in
-from rackstream.formatting import SECONDS_A_DAY, counted, price
+from rackstream.formatting import SECONDS_A_DAY, price
 
 
 @dataclass
@@ -34,7 +35,9 @@ class Comparison:
         renamed: Maps a line's reference to the other reference under which the line was paid.
         warnings: The reasons why due lines may have been paid under another reference.
         shares_days: Whether lines that the file lacks were paid for the days of new lines.
-        other_way_usd6: The amount that is left out, because its days were paid another way.
+        unlisted: The payments that belong to no line of the file.
+        other_lines_usd6: The part of those payments that is for the days of due lines.
+        left_out: The amounts that past payments rule out, by reason.
     """
 
     due: dict[Line, int] = field(default_factory=dict)
@@ -44,7 +47,9 @@ class Comparison:
     renamed: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     shares_days: bool = False
-    other_way_usd6: int = 0
+    unlisted: dict[bytes, Paid] = field(default_factory=dict)
+    other_lines_usd6: int = 0
+    left_out: Counter[str] = field(default_factory=Counter)
 
 
 async def read_payments(
@@ -83,18 +88,17 @@ def compare(
     top_up: bool = False,
     new: Collection[str] = (),
     skipped: Collection[tuple[int, int]] = (),
-    other_way: Collection[Line] = (),
 ) -> Comparison:
     """Compare a statement's lines with past payments.
 
     With `top_up`, the difference is due if a paid line's amount has grown. A line whose reference
     is in `new` is never matched with a payment under another reference. Raises Conflict if several
     lines match the same payment, or if a line without a reference may be paid in full or in part.
-    The lines in `other_way` are left out, with a warning.
     """
     last_days = {paid.days[-1] for paid in payments.values() if paid.days}
-    lines = [_with_dates(line, payments, last_days, new) for line in lines if line not in other_way]
+    lines = [_with_dates(line, payments, last_days, new) for line in lines]
     result = Comparison(renamed=_renamed(lines, payments, new))
+    lines = [_as_balance_transaction(line, payments, new, result) for line in lines]
     taken = set(result.renamed.values())
     match = match_days(
         [line for line in lines if line.reference not in result.renamed],
@@ -116,24 +120,30 @@ def compare(
             )
     listed = {*(line.id for line in lines), *map(line_id, taken)}
     unlisted = {key: paid for key, paid in payments.items() if key not in listed}
+    parts = {line_id(text) for line in lines for text in (*line.parts, line.whole) if text}
+    result.unlisted = {key: paid for key, paid in unlisted.items() if key not in parts}
     unpaid = [line for line in result.due if line.reference not in new and line.id not in payments]
     if unlisted:
         result.warnings = _find_doubts(unpaid, unlisted, match.vanished)
     other_days = {paid.days[-1] for paid in unlisted.values() if paid.days}
     result.shares_days = any(line.days[-1] in other_days for line in unpaid)
-    if other_way:
-        result.other_way_usd6 = sum(line.usd6 for line in other_way)
-        result.warnings.append(_other_way_warning(other_way))
     return result
 
 
-def _other_way_warning(lines: Collection[Line]) -> str:
-    days = range(min(line.days.start for line in lines), max(line.days.stop for line in lines))
-    return (
-        f"Left out {counted(len(lines), 'line')} ({describe_days(days)}), whose days were paid"
-        " another way: with or without --sales, or under other models' names. If this is"
-        " different money, add --separate-income."
-    )
+def _as_balance_transaction(
+    line: Line, payments: Mapping[bytes, Paid], new: Collection[str], result: Comparison
+) -> Line:
+    """Match a Stripe charge with the payment of its balance transaction. That payment was net of
+    fees which the charge may not show, so the charge is lowered to it, and never topped up."""
+    if not line.balance_transaction or line.id in payments or line.reference in new:
+        return line
+    paid = payments.get(line_id(line.balance_transaction))
+    if paid is None:
+        return line
+    usd6 = min(line.usd6, paid.usd6)
+    result.renamed[line.reference] = line.balance_transaction
+    result.left_out["deducted in Stripe’s balance"] += line.usd6 - usd6
+    return replace(line, usd6=usd6, days=paid.days or line.days)
 
 
 def _paid_as(reference: str, payments: Mapping[bytes, Paid]) -> int:
@@ -161,7 +171,9 @@ def _compare_line(
         result.due[payable] = line.usd6 - paid
     else:
         remedy = " --top-up pays the difference." if paid < line.usd6 else ""
-        if may_be_new:
+        if line.note:
+            remedy += " If other requests were paid, import all files of that day together."
+        elif may_be_new:
             remedy = f" If {reference!r} was another line, add --new {line.reference!r}."
         elif paid_days[-1] not in line.days:
             other = dated(line.reference, line.days[-1])

@@ -51,15 +51,21 @@ def match_days(
     skipped: Collection[tuple[int, int]],
     new: Collection[str],
 ) -> DayMatch:
-    """Match lines with payments. Payments that are `explained`, or whose day and amount are
-    `skipped`, belong to other rows of the file. Lines named in `new` have not grown."""
+    """Match lines with payments.
+
+    For example, $10, $20, $30 and $40 were paid for a day. The file now has rows of $10, $20, $30
+    and $45, and the user's filter leaves out the third:
+
+    - $10 has the id of its line, which settles both.
+    - $20 is `explained`: the caller has matched it with a row under another reference.
+    - $30 is `skipped`: its day and amount are those of a row that is left out.
+    - $40 remains, so it has grown to $45. If `new` names that row, it is paid in full instead.
+    """
     settled = set(explained)
     open_lines: defaultdict[int, list[Line]] = defaultdict(list)
     for line in lines:
         own = payments.get(line.id)
-        # After a top-up, the first amount may be that of another row.
-        may_be_taken = own and own.days and own.top_ups_usd6 and own.usd6 != line.usd6
-        if own and (line.has_reference or not may_be_taken):
+        if own and not _may_be_for_another_row(own, line):
             settled.add(line.id)
         else:
             open_lines[line.days[-1]].append(line)
@@ -73,6 +79,13 @@ def match_days(
         unnamed = [line for line in own_lines if not line.has_reference]
         _Day(day, unnamed, open_payments[day], result).match(payments, used_ids, new)
     return result
+
+
+def _may_be_for_another_row(paid: Paid, line: Line) -> bool:
+    """Whether the payment with a line's id may belong to another row. A row of $40 that was topped
+    up to $45 keeps the id for $40. A later row of $40 has that id too, but is unpaid."""
+    was_topped_up = bool(paid.days and paid.top_ups_usd6)
+    return not line.has_reference and was_topped_up and paid.usd6 != line.usd6
 
 
 class _Day:

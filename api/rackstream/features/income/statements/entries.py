@@ -37,6 +37,18 @@ _OTHER_CURRENCY: Final = re.compile(
 _NEGATIVE: Final = re.compile(r"[-−(] ?([\d.].*?)\)?|([\d.,]+)-")
 _TOTAL: Final = re.compile(r"((sub|grand) ?)?totals?( .*)?|(summe|gesamt)( .*)?")
 _BALANCE: Final = re.compile(r"(opening|closing|beginning|ending) balance|balance \w+ forward")
+_SEPARATOR: Final = re.compile(r"[,;|\t](?! )")
+"""Matches a separator of cells, as in "a;b". In a sentence, a space would follow it."""
+
+_DATE_OR_AMOUNT: Final = re.compile(r"\W*\d+[-/.,]\d")
+"""Matches the start of "2027-01-31 Rent" or "$4.20"."""
+
+_REFERENCE: Final = re.compile(r"\S*\d\S*")
+"""Matches one word with a digit, such as "INV-7"."""
+
+_NO_INCOME: Final = re.compile(rf"\b({UNPAID}|{DEBIT}|scheduled|upcoming)s?\b")
+"""Matches a heading such as "pending transactions" or "withdrawals"."""
+
 _WORD_CHARS: Final = 60
 """Cells with more characters than this are treated as free text."""
 
@@ -98,9 +110,9 @@ def is_note(cell: str) -> bool:
     """Whether a row's only cell is a harmless heading or note. It is not if it may be a damaged
     row, or if it says that the rows below are no income."""
     text = cell.strip()
-    has_cells = len(re.findall(r"[,;|\t](?! )", text)) > 1
-    is_data = re.match(r"\W*\d+[-/.,]\d", text) or re.fullmatch(r"\S*\d\S*", text)
-    is_denial = re.search(rf"\b({UNPAID}|{DEBIT}|scheduled|upcoming)s?\b", words(text))
+    has_cells = len(_SEPARATOR.findall(text)) > 1
+    is_data = _DATE_OR_AMOUNT.match(text) or _REFERENCE.fullmatch(text)
+    is_denial = _NO_INCOME.search(words(text))
     return not (has_cells or is_data or is_denial)
 
 

@@ -40,7 +40,7 @@ CREDITS: Final = "credit|credits|credit amount|deposit|deposits|money in|paid in
 _NAMES: Final = {
     "date": "date|invoice date|paid at|created date|created|day|datum|created utc"
     "|transaction date|posting date|posted date|post date|booking date|value date"
-    "|completed date|date completed|settled date|settlement date|payment date|paid date",
+    "|completed date|date completed|settled date|settlement date|payment date|paid date|datetime",
     "amount": f"net|amount|amount usd|amount paid|total|usd|betrag|{CREDITS}",
     "reference": REFERENCES_OF_0_4,
     "from": "period start|from|start|start date",

@@ -27,6 +27,7 @@ class Line:
         has_reference: False if the file has none, so that `reference` is a `stand_in`.
         deducted_usd6: The fees, tax and refunds by which `usd6` is less than the row's amount.
         other_ids: Further ids that the row mentions.
+        balance_transaction: For a Stripe charge, its reference in Stripe's balance reports.
         description: The file's own words for the row.
         assigned_id: The `line_id` to pay under, if it is not that of `reference`.
         note: The model and tokens, if the line is a day's sales.
@@ -41,6 +42,7 @@ class Line:
     has_reference: bool = True
     deducted_usd6: int = field(default=0, compare=False)
     other_ids: tuple[str, ...] = field(default=(), compare=False)
+    balance_transaction: str | None = field(default=None, compare=False)
     description: str = field(default="", compare=False)
     assigned_id: bytes | None = None
     note: SaleNote | None = None
@@ -97,7 +99,8 @@ class Summary:
         withdrawn: The file's references that earn nothing, each with a reason such as a refund.
         skipped: The day and amount of each row without a reference that the user has left out.
         overlap_warning: Applies only if other lines were paid for the same days.
-        sales_ids: The ids of all sales in the file, also of models that the user has left out.
+        unfiltered_sales: The file's sales by line id, including the rows that the user's filters
+            leave out. Empty unless the file is read as sales.
     """
 
     format: str
@@ -108,7 +111,7 @@ class Summary:
     notes: list[str] = field(default_factory=list)
     skipped: set[tuple[int, int]] = field(default_factory=set)
     overlap_warning: str | None = None
-    sales_ids: set[bytes] = field(default_factory=set)
+    unfiltered_sales: dict[bytes, int] = field(default_factory=dict)
     doubts: Doubts = field(default_factory=Doubts)
 
     @property
@@ -124,9 +127,13 @@ class Summary:
         yield from (f"warning: {text}" for text in self.warnings)
 
 
+def describe_day(day: int) -> str:
+    return str(EPOCH + timedelta(days=day))
+
+
 def describe_days(days: range) -> str:
-    first, last = (EPOCH + timedelta(days=day) for day in (days[0], days[-1]))
-    return str(first) if first == last else f"{first} to {last}"
+    first = describe_day(days[0])
+    return first if len(days) == 1 else f"{first} to {describe_day(days[-1])}"
 
 
 def stand_in(day: int, usd6: int, number: int) -> str:

@@ -1,50 +1,45 @@
-"""Reads LiteLLM's usage export or request log as one line for each finished day and model.
+"""Reads the rows of one of LiteLLM's files. `sales.py` adds them up.
 
-The export comes from the dashboard's Usage page. It has a row for each day and team, and perhaps
-for each model. The log is the table `LiteLLM_SpendLogs`, with a row for each request.
+The request log is the table `LiteLLM_SpendLogs`, with a row for each request. A usage export comes
+from the dashboard. It has a row for each day and entity, such as a team or a tag, and may split
+that row by key, user or model. Its header has `entity_id`, or `Team ID` and the like in older
+versions.
 """
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Hashable, Iterator, Sequence
 from decimal import Decimal
+from hashlib import sha256
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from rackstream.domain.revenue.outside_income import sales_line_id
-from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.errors import TableRefused
 from rackstream.features.income.statements.choices import Condition, passes
-from rackstream.features.income.statements.lines import EPOCH, Line, Summary, dated
+from rackstream.features.income.statements.formats import words
+from rackstream.features.income.statements.lines import EPOCH
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import shown
-from rackstream.tables.layout import NO_LAYOUT, Layout
-from rackstream.tables.numbers import (
-    ambiguous_mark,
-    decimal_mark,
-    parse_amounts,
-    parse_count,
-)
+from rackstream.tables.json_lines import unwrapped
+from rackstream.tables.layout import Layout
+from rackstream.tables.numbers import ambiguous_mark, decimal_mark, parse_amounts, parse_count
 from rackstream.tables.rows import Rows, is_total
 from rackstream.tables.times import TimedRows, parse_days
 
 MAX_REQUESTS: Final = 10_000_000
 MAX_EXPORT_ROWS: Final = 500_000
-MAX_LINES: Final = 20_000
-
-_ALL_MODELS: Final = "various models"
-"""Stands for the model in a file that has none. It identifies paid lines, so it must not change."""
 
 _FLOAT: Final = re.compile(r"[0-9]{1,9}([.,][0-9]{1,30})?([eE]-[0-9]{1,2})?")
-_DAY_US: Final = SECONDS_A_DAY * 10**6
+_ENTITIES: Final = ("tag", "team", "organization", "customer", "agent", "user")
+_HEALTH_ACCOUNT: Final = "litellm-internal-health-check"
+_HEALTH_NAMES: Final = frozenset({_HEALTH_ACCOUNT, sha256(_HEALTH_ACCOUNT.encode()).hexdigest()})
 
 _COLUMNS: Final = (
-    Column("time", ("startTime", "date")),
+    Column("time", ("startTime", "date", "datetime")),
     Column("amount", ("spend",)),
     Column("model", ("model",), is_required=False),
     Column("group", ("model_group",), is_required=False),
@@ -54,10 +49,15 @@ _COLUMNS: Final = (
     Column("total", ("total tokens",), is_required=False),
     Column("reference", ("request_id",), is_required=False),
     Column("status", ("status",), is_required=False),
+    Column("entity", tuple(f"{name} id" for name in ("entity", *_ENTITIES)), is_required=False),
+    Column("key", ("api_key", "key id"), is_required=False),
+    Column("cached", ("cache_hit",), is_required=False),
+    Column("server", ("api_base",), is_required=False),
+    Column("provider", ("custom_llm_provider",), is_required=False),
 )
 
 
-class _Cells(NamedTuple):
+class Cells(NamedTuple):
     """A row's cells, in the order of `_COLUMNS`."""
 
     time: str
@@ -70,139 +70,159 @@ class _Cells(NamedTuple):
     total: str
     reference: str
     status: str
+    entity: str
+    key: str
+    cached: str
+    server: str
+    provider: str
 
 
-@dataclass(slots=True)
-class _Usage:
-    model: str
-    dollars: Decimal = Decimal(0)
-    requests: int = 0
-    input_tokens: int = 0
-    output_tokens: int = 0
+class Spend(NamedTuple):
+    """One row: a request, or an entity's total for a day.
+
+    Attributes:
+        time: Unix time in seconds. In an export, it is the start of the day.
+        identity: Equal in two rows that list the same requests; None if the file has no ids.
+        is_chosen: Whether the row meets the user's conditions.
+    """
+
+    row: int
+    time: int
+    dollars: Decimal
+    cells: Cells
+    identity: Hashable | None
+    is_chosen: bool
+
+    @property
+    def day(self) -> int:
+        return self.time // SECONDS_A_DAY
+
+    @property
+    def is_health_check(self) -> bool:
+        return self.cells.key in _HEALTH_NAMES or self.cells.entity in _HEALTH_NAMES
 
 
-def read_sales(
-    path: Path,
-    today: int,
-    layout: Layout = NO_LAYOUT,
-    *,
-    models: Collection[str] = (),
-    conditions: Sequence[Condition] = (),
-) -> tuple[list[Line], Summary]:
-    """Read the sales before `today`. If `models` are given, others are left out. A file without
-    models is taken to be of the one model that is given. Raises InvalidInput."""
-    rows = Rows(table_lines(path, _COLUMNS, layout), _COLUMNS, layout)
-    rows.unit_of("amount", dict.fromkeys(("", "$", "usd")))
-    return _SalesReader(rows, today, models, conditions).read()
+def is_litellm(start: Sequence[str]) -> bool:
+    """Whether a file that begins with these lines has LiteLLM's column names."""
+    names = set(words(" ".join(line[:2_000] for line in start)).split())
+    return {"spend", "tokens"} <= names
 
 
-class _SalesReader:
-    """Adds up a file's rows in one pass."""
+def require_at_most(count: int, limit: int, what: str) -> None:
+    if count > limit:
+        raise TableRefused(f"more than {limit:,} {what}: export fewer days", limit=limit)
 
-    def __init__(
-        self, rows: Rows, today: int, models: Collection[str], conditions: Sequence[Condition]
-    ) -> None:
+
+class SpendFile:
+    """A request log or a usage export. Iterate over it once. Raises InvalidInput.
+
+    Attributes:
+        entity: The kind of entity in an export, such as "team"; None if unknown.
+        breakdown: Equal in two files whose rows are either the same or share no request. None if
+            that cannot be known.
+    """
+
+    def __init__(self, path: Path, layout: Layout, conditions: Sequence[Condition]) -> None:
+        rows = Rows(unwrapped(table_lines(path, _COLUMNS, layout)), _COLUMNS, layout)
+        rows.unit_of("amount", dict.fromkeys(("", "$", "usd")))
         self._rows = rows
-        self._today = today
-        self._models = {model.strip().casefold(): model.strip() for model in models}
         self._conditions = _by_column(rows.names, conditions)
-        self._is_log = "reference" in rows or rows.place("time").is_named(["startTime"])
-        self._has_models = "model" in rows or "group" in rows
-        self._mark = rows.layout.decimal_mark or ("." if rows.separator == "," else None)
-        self._usage: dict[tuple[int, str], _Usage] = {}
-        self._names: set[str] = set()
-        self._left_out: dict[str, Decimal] = defaultdict(Decimal)
+        self._mark = layout.decimal_mark or ("." if rows.separator == "," else None)
+        self.name = path.name
+        self.columns = {key: rows.place(key).name for key in Cells._fields if key in rows}
+        self.is_log = "reference" in rows or rows.place("time").is_named(["startTime"])
+        self.has_models = "model" in rows or "group" in rows
+        self.entity: str | None = None
+        self.breakdown: Hashable | None = "requests" if "reference" in rows else None
+        self._spends = self._requests() if self.is_log else iter(self._read_export())
 
-    def read(self) -> tuple[list[Line], Summary]:
-        if len(self._models) > 1 and not self._has_models:
-            raise TableRefused("the file names no models: use the request log, or one --model")
-        for row, day, cells, reason in self._requests() if self._is_log else self._export_rows():
-            self._add(row, day, cells, reason)
-        lines = [
-            self._line(day, usage)
-            for (day, _), usage in sorted(self._usage.items())
-            if _usd6_down(usage.dollars)
-        ]
-        return lines, self._summary(lines)
+    def __iter__(self) -> Iterator[Spend]:
+        return self._spends
 
-    def _requests(self) -> Iterator[tuple[int, int, _Cells, str | None]]:
-        """Yield each request's row number, day and cells, and any reason to leave it out."""
-        seen: set[str] = set()
+    @property
+    def format(self) -> str:
+        return "LiteLLM's request log" if self.is_log else "LiteLLM's usage export"
+
+    def notes(self) -> list[str]:
+        return self._rows.notes()
+
+    def counts(self, spend: Spend) -> dict[str, int]:
+        """Parse those of a row's `requests`, `input` and `output` that the file states."""
+        cells = spend.cells
+        texts = {"requests": cells.requests, "input": cells.input, "output": cells.output}
+        if cells.cached.casefold() == "true":
+            # LiteLLM answered from its cache, so no GPU worked for these tokens.
+            texts |= {"input": "0", "output": "0"}
+        counts = {key: self._count(texts[key], spend.row) for key in texts if key in self.columns}
+        return counts | {"requests": 1} if self.is_log else counts
+
+    def _requests(self) -> Iterator[Spend]:
         for row, at_us, texts in TimedRows(self._rows):
-            _require_at_most(row, MAX_REQUESTS, "rows")
-            cells = _Cells._make(map(str.strip, texts))
-            reason = self._filter_reason(self._rows.fields)
-            if cells.status.casefold() == "failure":
-                reason = "failed requests"
-            elif cells.reference in seen:
-                reason = "repeated rows"
-            elif cells.reference:
-                seen.add(cells.reference)
-            yield row, at_us // _DAY_US, cells, reason
+            require_at_most(row, MAX_REQUESTS, "rows")
+            cells = Cells._make(map(str.strip, texts))
+            yield Spend(
+                row=row,
+                time=at_us // 10**6,
+                dollars=self._dollars(cells.amount, row),
+                cells=cells,
+                identity=cells.reference or None,
+                is_chosen=self._is_chosen(self._rows.fields),
+            )
 
-    def _export_rows(self) -> Iterator[tuple[int, int, _Cells, str | None]]:
-        """Like `_requests`. Raises TableRefused if rows count the same spend twice."""
+    def _read_export(self) -> list[Spend]:
+        """Read all rows, and find out what they are split by. Every export has the same header, so
+        only the columns that have values count."""
         rows = self._rows
         table = []
         for row, texts in rows:
-            _require_at_most(row, MAX_EXPORT_ROWS, "rows")
+            require_at_most(row, MAX_EXPORT_ROWS, "rows")
             if not is_total(texts[0]):
-                table.append((row, _Cells._make(map(str.strip, texts)), rows.fields))
+                table.append((row, Cells._make(map(str.strip, texts)), rows.fields))
         dates = parse_days(
             [(row, cells.time) for row, cells, _ in table], rows.separator, rows.layout
         )
-        ids = [i for i, name in rows.other_columns().items() if name.casefold().endswith(" id")]
-        by_model: dict[object, _Cells] = {}
-        by_usage: dict[object, str] = {}
+        headings = enumerate(map(words, rows.names))
+        ids = {i: name for i, name in headings if name.endswith(" id") or name == "api key"}
+        spends = []
+        models_by_usage: dict[Hashable, str] = {}
         for (row, cells, fields), date in zip(table, dates, strict=True):
-            team_day = (date, *(fields[index] for index in ids))
-            first = by_model.setdefault((team_day, cells.model), cells) if ids else cells
-            if first != cells:
-                message = f"an earlier row has other numbers for this team on {date}"
-                raise TableRefused(f"{message}: import only the newest export", row=row)
-            usage = (team_day, cells.amount, cells.requests, cells.total)
-            twin = by_usage.setdefault(usage, cells.model)
-            if twin != cells.model and cells.total and self._dollars(cells.amount, row):
-                raise TableRefused(
-                    f"{shown(twin)} and {shown(cells.model)} have the same spend and tokens. Some"
-                    " versions of LiteLLM repeat a team's total for every model: use the request"
-                    " log, or the export without models",
-                    row=row,
-                )
-            reason = self._filter_reason(fields) if first is cells else "repeated rows"
-            yield row, (date - EPOCH).days, cells, reason
+            owner = (date, *(fields[index].strip() for index in ids))
+            spend = Spend(
+                row=row,
+                time=(date - EPOCH).days * SECONDS_A_DAY,
+                dollars=self._dollars(cells.amount, row),
+                cells=cells,
+                identity=(owner, cells.model, cells.group) if ids else None,
+                is_chosen=self._is_chosen(fields),
+            )
+            usage = (owner, cells.amount, cells.requests, cells.total)
+            twin = models_by_usage.setdefault(usage, cells.model)
+            if twin != cells.model and cells.total and spend.dollars:
+                raise _repeated_total(twin, spend)
+            spends.append(spend)
+        self.has_models = any(spend.cells.model or spend.cells.group for spend in spends)
+        self.entity = self._entity_of(spends)
+        if self.entity and ids:
+            filled = {name for i, name in ids.items() if any(fields[i] for *_, fields in table)}
+            splits = frozenset(filled - {"entity id"})
+            self.breakdown = (self.entity, tuple(ids.values()), splits, self.has_models)
+        return spends
 
-    def _filter_reason(self, fields: Sequence[str]) -> str | None:
-        for index, conditions in self._conditions.items():
-            if not passes(fields[index].strip(), conditions):
-                return "by --where"
+    def _entity_of(self, spends: Sequence[Spend]) -> str | None:
+        """Find the kind of entity. With `entity_id`, only the file's name says it, as in
+        `team-usage-….csv`, and the tags that LiteLLM gives to every request."""
+        if any(spend.cells.entity.startswith("User-Agent:") for spend in spends):
+            return "tag"
+        name = words(self.name)
+        prefix, _, _ = name.partition(" usage")
+        for text in (words(self.columns.get("entity", "")), prefix, name):
+            named = [entity for entity in _ENTITIES if entity in text.split()]
+            if len(named) == 1:
+                return named[0]
         return None
 
-    def _add(self, row: int, day: int, cells: _Cells, reason: str | None) -> None:
-        dollars = self._dollars(cells.amount, row)
-        if day < 0:
-            raise TableRefused(f"the date {shown(cells.time)} is before 1970", row=row)
-        # The group is the name that customers use.
-        model = cells.group or cells.model or _ALL_MODELS
-        key = (day, model.casefold())
-        if key not in self._usage:
-            self._usage[key] = _Usage(model)
-            _require_at_most(len(self._usage), MAX_LINES, "pairs of day and model")
-        if self._models and self._has_models:
-            names = {model.casefold(), cells.model.casefold()}
-            self._names |= names
-            if names.isdisjoint(self._models):
-                reason = reason or "other models"
-        if day >= self._today:
-            reason = reason or "the day is not over"
-        if reason:
-            self._left_out[reason] += dollars
-            return
-        usage = self._usage[key]
-        usage.dollars += dollars
-        usage.requests += 1 if self._is_log else self._count(cells.requests, row)
-        usage.input_tokens += self._count(cells.input, row)
-        usage.output_tokens += self._count(cells.output, row)
+    def _is_chosen(self, fields: Sequence[str]) -> bool:
+        return all(passes(fields[index].strip(), own) for index, own in self._conditions.items())
 
     def _dollars(self, text: str, row: int) -> Decimal:
         """Parse a spend with all its digits. A request can cost less than 10⁻⁶ dollars."""
@@ -220,45 +240,14 @@ class _SalesReader:
             raise TableRefused(message, row=row, value=text)
         return count
 
-    def _line(self, day: int, usage: _Usage) -> Line:
-        model = usage.model
-        if self._models and not self._has_models:
-            (model,) = self._models.values()
-        note = SaleNote(
-            model,
-            input_tokens=usage.input_tokens if "input" in self._rows else None,
-            output_tokens=usage.output_tokens if "output" in self._rows else None,
-            requests=usage.requests if self._is_log or "requests" in self._rows else None,
-        )
-        return Line(
-            dated(usage.model, day), range(day, day + 1), _usd6_down(usage.dollars), note=note
-        )
 
-    def _summary(self, lines: Sequence[Line]) -> Summary:
-        rows = self._rows
-        summary = Summary(
-            format="LiteLLM's request log" if self._is_log else "LiteLLM's usage export",
-            columns={key: rows.place(key).name for key in _Cells._fields if key in rows},
-            notes=rows.notes(),
-            sales_ids={sales_line_id(dated(model, day)) for day, model in self._usage},
-        )
-        for reason, dollars in self._left_out.items():
-            summary.left_out[reason] = _usd6_down(dollars)
-        summary.total_usd6 = summary.left_out.total() + sum(line.usd6 for line in lines)
-        if not self._has_models:
-            summary.notes.append("The file names no models, so all its spend counts.")
-            return summary
-        if not self._models:
-            summary.notes.append(
-                "All models count. If some run elsewhere, name yours with --model."
-            )
-        for key, model in self._models.items():
-            if key not in self._names:
-                known = ", ".join(map(shown, sorted(filter(None, self._names))[:10]))
-                summary.doubts.add(
-                    "model", f"No row has the model {shown(model)}, only {known}.", model
-                )
-        return summary
+def _repeated_total(twin: str, spend: Spend) -> TableRefused:
+    return TableRefused(
+        f"{shown(twin)} and {shown(spend.cells.model)} have the same spend and tokens. Some"
+        " versions of LiteLLM repeat a team's total for every model: use the request log, or the"
+        " export without models",
+        row=spend.row,
+    )
 
 
 def _by_column(names: Sequence[str], conditions: Sequence[Condition]) -> dict[int, list[Condition]]:
@@ -269,13 +258,3 @@ def _by_column(names: Sequence[str], conditions: Sequence[Condition]) -> dict[in
             raise TableRefused(f"{condition}: the file has no such column", value=condition.column)
         found[indexes[condition.column.casefold()]].append(condition)
     return found
-
-
-def _require_at_most(count: int, limit: int, what: str) -> None:
-    if count > limit:
-        raise TableRefused(f"more than {limit:,} {what}: export fewer days", limit=limit)
-
-
-def _usd6_down(dollars: Decimal) -> int:
-    """Round down, but first drop the noise of floats, as in 0.29999999999999993."""
-    return round(dollars * 10**9) // 1_000

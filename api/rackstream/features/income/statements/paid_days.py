@@ -1,25 +1,142 @@
-"""Keeps a day from being paid both as sales and as a statement's lines.
+"""Decides what an import pays. It checks whole days before and after the lines are matched.
 
-The two have different references and amounts, so only their days show that they may be the same
-money. The same holds for two files of sales that name a day's models differently.
+1. A day is paid in one way only. Sales and a statement's lines have different references, so only
+   their days show that they may be the same money. The same holds for two files of sales that name
+   a day's models differently.
+2. `comparison.py` matches the remaining lines with past payments.
+3. For sales, a day's past and new payments together never exceed the file's total for that day.
+   This holds whatever the first two steps have found.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from rackstream.domain.revenue.outside_income import is_sales_line
-from rackstream.features.income.statements.lines import Line, Paid
+from rackstream.features.income.statements.comparison import Comparison, compare
+from rackstream.features.income.statements.doubts import Doubts
+from rackstream.features.income.statements.lines import (
+    Line,
+    Paid,
+    Summary,
+    describe_day,
+    describe_days,
+)
+from rackstream.formatting import counted, price
 
 
-def paid_another_way(
-    lines: Sequence[Line], payments: Mapping[bytes, Paid], sales_ids: Collection[bytes]
+def find_due(
+    lines: Sequence[Line],
+    summary: Summary,
+    payments: Mapping[bytes, Paid],
+    *,
+    top_up: bool = False,
+    new: Collection[str] = (),
+    is_separate_income: bool = False,
+) -> Comparison:
+    """Find the amount to pay for each line. `is_separate_income` skips steps 1 and 3. For the other
+    options, see `compare`. Raises Conflict."""
+    sales = summary.unfiltered_sales
+    other_way = set() if is_separate_income else _paid_another_way(lines, payments, sales)
+    found = compare(
+        [line for line in lines if line not in other_way],
+        payments,
+        summary.withdrawn,
+        top_up=top_up,
+        new=new,
+        skipped=summary.skipped,
+    )
+    if other_way:
+        found.left_out["the days were paid another way"] = sum(line.usd6 for line in other_way)
+        found.warnings.append(_other_way_warning(other_way))
+    if sales and not is_separate_income:
+        _limit_to_totals(found, _day_totals(lines, payments, sales), _by_day(payments.values()))
+    if found.shares_days and summary.overlap_warning:
+        found.warnings.append(summary.overlap_warning)
+    by_others = _by_day(found.unlisted.values())
+    due_days = {day for days in {line.days for line in found.due} for day in days}
+    found.other_lines_usd6 = sum(by_others[day] for day in due_days)
+    return found
+
+
+def _paid_another_way(
+    lines: Sequence[Line], payments: Mapping[bytes, Paid], sales: Mapping[bytes, int]
 ) -> set[Line]:
-    """Select the unpaid lines whose days were paid another way. `sales_ids` are those in the file;
-    it has none unless it is read as sales."""
+    """Select the unpaid lines whose days were paid another way. If a file of sales shows less than
+    was paid under a name, it may list the rest under other names."""
     days: set[int] = set()
     for key, paid in payments.items():
-        is_another_way = key not in sales_ids if sales_ids else is_sales_line(key)
+        is_another_way = sales.get(key, 0) < paid.usd6 if sales else is_sales_line(key)
         if is_another_way:
             days.update(*paid.periods)
     return {line for line in lines if line.id not in payments and not days.isdisjoint(line.days)}
+
+
+def _other_way_warning(lines: Collection[Line]) -> str:
+    days = range(min(line.days.start for line in lines), max(line.days.stop for line in lines))
+    return (
+        f"Left out {counted(len(lines), 'line')} ({describe_days(days)}), whose days were paid"
+        " another way: with or without --sales, or from a file with other models or requests. If"
+        " this is different money, add --separate-income."
+    )
+
+
+def _by_day(payments: Iterable[Paid]) -> Counter[int]:
+    """Spread each payment evenly over its days. The first days get the remainder."""
+    sums: Counter[int] = Counter()
+    for paid in payments:
+        days = sorted({day for period in paid.periods for day in period})
+        for index, day in enumerate(days):
+            share, remainder = divmod(paid.usd6, len(days))
+            sums[day] += share + (index < remainder)
+    return sums
+
+
+def _day_totals(
+    lines: Sequence[Line], payments: Mapping[bytes, Paid], sales: Mapping[bytes, int]
+) -> Counter[int]:
+    """Add up the file's sales by day. Rows that a filter leaves out count only as far as they were
+    paid under their own name."""
+    totals: Counter[int] = Counter()
+    for line in lines:
+        totals[line.days.start] += line.usd6
+    kept = {line.id: line.usd6 for line in lines}
+    for key, unfiltered_usd6 in sales.items():
+        paid = payments.get(key)
+        if paid and paid.days:
+            totals[paid.days.start] += max(min(paid.usd6, unfiltered_usd6) - kept.get(key, 0), 0)
+    return totals
+
+
+def _limit_to_totals(found: Comparison, totals: Counter[int], paid: Counter[int]) -> None:
+    """Lower the due amounts until no day is paid more than its total."""
+    room = totals - paid
+    due = {}
+    excess: Counter[int] = Counter()
+    for line, usd6 in found.due.items():
+        day = line.days.start
+        allowed = min(usd6, room[day])
+        room[day] -= allowed
+        excess[day] += usd6 - allowed
+        if allowed:
+            due[_lowered(line, usd6 - allowed)] = allowed
+    doubts = Doubts()
+    for day, usd6 in (+excess).items():
+        found.left_out["above the day's total"] += usd6
+        doubts.add(
+            "excess",
+            f"Left out {price(usd6)} for {describe_day(day)}: {price(paid[day])} was paid for that"
+            f" day, and its total in the file is {price(totals[day])}. If this is different money,"
+            " add --separate-income.",
+            describe_day(day),
+        )
+    found.due = due
+    found.warnings += doubts.warnings()
+
+
+def _lowered(line: Line, by_usd6: int) -> Line:
+    """Lower a line, and in proportion its tokens. The others were published under another name."""
+    usd6 = line.usd6 - by_usd6
+    return replace(line, usd6=usd6, note=line.note and line.note.scaled_down(usd6, line.usd6))

@@ -52,6 +52,15 @@ def other_ids_of(entry: Entry) -> tuple[str, ...]:
     return tuple(spelled(text) for text in ids if MENTION.search(text) and text.isprintable())
 
 
+def balance_transaction_of(entry: Entry) -> str | None:
+    """Return the id of a Stripe charge's balance transaction, if the row states it."""
+    if entry.cells["reference"].startswith(("ch_", "py_")):
+        for name, text in entry.unread.items():
+            if words(name).startswith("balance transaction") and re.fullmatch(r"txn_\w+", text):
+                return text
+    return None
+
+
 def _looks_like_id(word: str) -> bool:
     return bool(re.search("[A-Za-z]", word) and re.search(r"[\d_]", word))
 

@@ -43,6 +43,7 @@ from rackstream.features.income.statements.reconciliation import Reconciliation
 from rackstream.features.income.statements.refunds import with_refunds
 from rackstream.features.income.statements.row_texts import (
     aliases_of,
+    balance_transaction_of,
     checked_reference,
     description_of,
     other_ids_of,
@@ -375,6 +376,7 @@ class TableReader:
                 has_reference=has_reference,
                 deducted_usd6=whole - usd6,
                 other_ids=other_ids_of(entry),
+                balance_transaction=balance_transaction_of(entry),
                 description=description_of(entry),
             )
             lines[reference] = (

@@ -1,0 +1,69 @@
+"""Keeps one import of sales from counting a request twice, within a file or across files."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from rackstream.errors import TableRefused
+from rackstream.features.income.statements.choices import Condition
+from rackstream.features.income.statements.lines import describe_day
+from rackstream.features.income.statements.litellm import Spend, SpendFile
+from rackstream.tables.header import shown
+
+
+class Overlaps:
+    """Remembers the rows that an import has read so far."""
+
+    def __init__(self) -> None:
+        self._requests: set[Hashable] = set()
+        self._totals: dict[Hashable, Spend] = {}
+        self._first_of_day: dict[int, tuple[SpendFile, Spend]] = {}
+
+    def is_repeat(self, file: SpendFile, spend: Spend) -> bool:
+        """Whether an earlier row lists the same requests. Raises TableRefused if they disagree."""
+        if spend.identity is None:
+            return False
+        if file.is_log:
+            is_known = spend.identity in self._requests
+            self._requests.add(spend.identity)
+            return is_known
+        first = self._totals.setdefault(spend.identity, spend)
+        if (first.dollars, first.cells.requests) != (spend.dollars, spend.cells.requests):
+            raise TableRefused(
+                f"an earlier row has other numbers for {shown(spend.cells.entity)} on"
+                f" {describe_day(spend.day)}: import only the newest export. For several proxies,"
+                " use their request logs",
+                row=spend.row,
+            )
+        return first is not spend
+
+    def require_distinct(self, file: SpendFile, spend: Spend) -> None:
+        """Raise TableRefused if a row to pay may share requests with another row of its day."""
+        first_file, first = self._first_of_day.setdefault(spend.day, (file, spend))
+        is_alike = file.breakdown is not None and file.breakdown == first_file.breakdown
+        if file is not first_file and not is_alike:
+            raise TableRefused(
+                f"{shown(first_file.name)} also has {describe_day(spend.day)}, and may list the"
+                " same requests. Files can share a day only if all are logs with request_id, or"
+                " exports of one type whose names say so, such as team-usage-….csv",
+                row=spend.row,
+            )
+        if file.entity == "tag" and spend.cells.entity != first.cells.entity:
+            one_tag = Condition(file.columns["entity"], first.cells.entity, keeps=True)
+            raise TableRefused(
+                "an export by tag counts a request once for each of its tags, such as"
+                f" {shown(first.cells.entity)} and {shown(spend.cells.entity)}. Use the request"
+                f" log or the export by team, or choose one tag, as in {one_tag}",
+                row=spend.row,
+            )
+        if file.columns.get("entity") == "entity_id" and _split_of(spend) != _split_of(first):
+            raise TableRefused(
+                f"row {first.row} is from another type of export for the same day, so both count"
+                " the same requests: import only one export",
+                row=spend.row,
+            )
+
+
+def _split_of(spend: Spend) -> tuple[bool, bool]:
+    """Whether a row is for one model, and whether it is for one key."""
+    return bool(spend.cells.model), bool(spend.cells.key)

@@ -1,0 +1,36 @@
+"""A top-up of sales stays within the day's total, whichever names the day was paid under."""
+
+import pytest
+
+from rackstream.domain.revenue.outside_income import line_id, sales_line_id
+from rackstream.domain.revenue.sale_note import SaleNote
+from rackstream.features.income.statements.lines import Line, Paid, Summary
+from rackstream.features.income.statements.paid_days import find_due
+
+DAY = range(100, 101)
+LLAMA = Line("llama", DAY, 100, note=SaleNote("llama", input_tokens=1_000))
+OTHER = sales_line_id("other")
+
+
+@pytest.mark.parametrize(
+    ("paid_as", "filtered", "is_separate", "usd6"),
+    [
+        (OTHER, {}, False, 50),
+        (line_id("INV-1"), {}, False, 50),
+        (OTHER, {}, True, 90),
+        (OTHER, {OTHER: 15}, False, 65),
+        (OTHER, {OTHER: 500}, False, 90),
+        (OTHER, {sales_line_id("never paid"): 500}, False, 50),
+        (OTHER, {LLAMA.id: 500}, False, 50),
+    ],
+)
+def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, is_separate, usd6):
+    payments = {LLAMA.id: Paid(10, DAY, periods={DAY}), paid_as: Paid(40, DAY, periods={DAY})}
+    summary = Summary("", unfiltered_sales={LLAMA.id: 100} | filtered)
+
+    found = find_due([LLAMA], summary, payments, top_up=True, is_separate_income=is_separate)
+
+    ((line, due),) = found.due.items()
+    assert (due, found.left_out.total()) == (usd6, 90 - usd6)
+    assert line.note.input_tokens == 10 * (10 + usd6)
+    assert bool(found.warnings) == (usd6 < 90)
