@@ -86,8 +86,8 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
     assert int(measured["yieldBps"]) == bps
     after = bps - int(measured["writeOffBps"])
     page = text_of((await site.get("/cluster/1")).text)
-    assert f"Before write-off {bps // 10 / 10:,}%" in page
-    assert f"{after // 10 / 10:,}% after write-off 30 days to" in page
+    assert f"Before depreciation {bps // 10 / 10:,}%" in page
+    assert f"{after // 10 / 10:,}% after depreciation 30 days to" in page
     for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
         assert "$30.40" in text_of(html)
@@ -95,12 +95,13 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
         assert HOSTILE_NAME not in html
 
 
-async def test_yield__no_index__names_the_whole_period(place):
+async def test_yield__no_index__has_the_same_period(place):
     async with visiting(place.record.deployment) as site:
         measured = (await site.get("/v1/clusters/1/yield")).json()["measured"]
 
-    assert (measured["until"] - measured["since"]) // DAY == 40
-    assert int(measured["incomeUsd6"]) == place.scenario.system.waterfall.state(1).holdersAssigned
+    assert (measured["until"] - measured["since"]) // DAY == 30
+    *_, last = place.scenario.system.waterfall.IncomeDistributed.range(chain.blocks.height + 1)
+    assert int(measured["incomeUsd6"]) == last.holdersUsd6
 
 
 async def test_portfolio__income_and_payments__are_the_same_everywhere(place, site):

@@ -158,13 +158,21 @@ class RevenueAuditor(EventReader):
                 raise Oversized("events on related parties", len(events), most)
         return relations_of(events)
 
-    async def last_hour_before(self, block: int) -> DecodedEvent | None:
-        """Find the cluster's last FiguresFinal event before `block`."""
+    async def hours_newest_first(
+        self, wanted_from: Epoch, to: Block, last_block: int
+    ) -> AsyncIterator[DecodedEvent]:
+        """Yield the cluster's FiguresFinal events up to `last_block`, newest first.
+
+        An hour is reported after it ends. So the blocks before the epoch `wanted_from` have only
+        earlier hours, and are requested only if the caller goes on.
+        """
         start = self._blocks[self._oracle.ABI]
-        events = self._events_newest_first(
-            self._oracle, ("FiguresFinal",), start, block - 1, word(self._cluster_id)
-        )
-        return await anext(events, None)
+        middle = max(await self.first_block(wanted_from, to), start)
+        for first, last in (middle, last_block), (start, min(middle - 1, last_block)):
+            async for event in self._events_newest_first(
+                self._oracle, ("FiguresFinal",), first, last, word(self._cluster_id)
+            ):
+                yield event
 
     async def paid(
         self, income: Sequence[DecodedEvent], since: int, to: int, *, most: int | None = None

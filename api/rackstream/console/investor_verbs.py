@@ -229,8 +229,10 @@ class InvestorConsole(VerbConsole):
         )
 
     @declare_verb("uptime(1)")
-    def uptime(self, cluster_id: ClusterName, epochs: int = income.HOURS_SHOWN) -> object:
-        return self._reading().uptime(cluster_id, epochs)
+    def uptime(
+        self, cluster_id: ClusterName, epochs: int = income.HOURS_SHOWN, days: int | None = None
+    ) -> object:
+        return self._reading().uptime(cluster_id, epochs, days=days)
 
     @declare_verb("sales(1)")
     def sales(self, cluster_id: ClusterName, days: int = DAYS_SHOWN, **options: Any) -> object:

@@ -239,22 +239,6 @@ class IndexQueries:
             for day, (before, after) in zip(calendar, pairwise(totals), strict=False)
         ]
 
-    async def holders_assigned_before(
-        self, clusters: Sequence[ClusterId], second: int
-    ) -> dict[ClusterId, int]:
-        """The total income that each cluster had assigned to its holders before Unix time `second`.
-
-        Raises NotStarted if the index has not reached that time yet.
-        """
-        async with self._snapshot() as index:
-            if (await _position(index)).time < second:
-                raise NotStarted("the index is still reading older blocks", value=second)
-            blocks = await index.blocks_before([second])
-            return {
-                cluster_id: (await index.splits_at(cluster_id, blocks))[0].holders_usd6
-                for cluster_id in clusters
-            }
-
     async def collections(
         self, cluster_id: ClusterId, limit: int, until: IndexedBlock
     ) -> list[Collection]:

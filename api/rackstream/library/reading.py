@@ -81,10 +81,17 @@ class ReadingVerbs:
         return results.Sales.read(printout)
 
     @keywords()
-    def uptime(self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN) -> results.Uptime:
-        """Read a cluster's availability, paid time and energy, in total and by the hour."""
+    def uptime(
+        self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN, *, days: Count | None = None
+    ) -> results.Uptime:
+        """Read a cluster's availability, paid time and energy, in total and by the hour.
+
+        `days` replaces `hours`.
+        """
         count = optional(values.count, "hours", hours, (0, 24 * 366))
         shown = income.HOURS_SHOWN if count is None else count
+        if days is not None:
+            shown = 24 * values.count("days", days, (0, 366))
         return results.Uptime.read(
             self._read(income.uptime, self._runner.caught_up(cluster_id), hours=shown)
         )

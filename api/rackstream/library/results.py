@@ -158,6 +158,7 @@ class Cluster(Row, ListedCluster):
     ask_usd6: int | None
     bid_usd6: int | None
     yield_bps: int | None
+    income_per_day_usd6: int | None = None
     recent_utilisation_bps: int | None = None
     notices: list[ListedNotice]
     protections: list[ListedProtection]

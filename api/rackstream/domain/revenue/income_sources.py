@@ -20,6 +20,12 @@ WINDOW_HOURS: Final = 30 * 24
 STATEMENT_LAG_HOURS: Final = 35 * 24
 """Outside income is assumed to continue for this long after the last period that was paid."""
 
+_PAYMENT_TERM_HOURS: Final = 10 * 24
+"""If that period was paid up to this much later, the next one may be as late."""
+
+_MONTHLY_GAPS: Final = range(27 * 24, 35 * 24)
+"""The hours between two monthly payments."""
+
 
 @dataclass(frozen=True)
 class IncomeSources:
@@ -40,6 +46,9 @@ class IncomeSources:
         customers_rate_usd6: Their payments per settled hour, multiplied by `hours`.
         excluded_usd6: Income from related parties, plus outside income above `outside_rate_usd6`.
         outside_rate_usd6: The latest outside income per hour, multiplied by `hours`.
+        outside_paid_usd6: The outside income that arrived in these hours, whatever days it is for.
+        outside_until: The epoch at which the hours behind `outside_rate_usd6` end.
+        outside_last_paid: The epoch of the latest payment of outside income.
     """
 
     hours: int
@@ -62,6 +71,9 @@ class IncomeSources:
     customers_rate_usd6: int
     excluded_usd6: int
     outside_rate_usd6: int
+    outside_paid_usd6: int
+    outside_until: int
+    outside_last_paid: int | None
 
     @property
     def total_usd6(self) -> int:
@@ -103,15 +115,19 @@ def income_sources(
     related = by_source.total() - _gross(unrelated)
     outside = [paid for paid in unrelated if paid.source is Source.OUTSIDE]
 
-    undated = [
+    all_outside = [
         paid
         for paid in unrelated_payments(payments, relations, officers)
-        if paid.source is Source.OUTSIDE and paid.period is None
+        if paid.source is Source.OUTSIDE
     ]
-    undated_rate = _undated_rate([paid for paid in outside if paid.period is None], first, window)
+    undated = [paid for paid in all_outside if paid.period is None]
+    undated_rate = _monthly_rate(undated, first, window) or _undated_rate(
+        [paid for paid in outside if paid.period is None], first, window
+    )
     assumed = _assumed_periods(undated, first)
     stated = [(paid.period, paid.amount_usd6) for paid in payments if paid.period is not None]
-    outside_rate = undated_rate + _stated_rate(stated, first, window)
+    latest = _latest_stated(payments, first, now)
+    outside_rate = undated_rate + _spread(stated, latest) * len(window) // (len(latest) or 1)
 
     periods = {period for period, _ in stated + assumed}
     covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
@@ -140,6 +156,9 @@ def income_sources(
         customers_rate_usd6=_rent_rate(unrelated, window) + _inference_rate(unrelated, window),
         excluded_usd6=related + max(_gross(outside) - outside_rate, 0),
         outside_rate_usd6=outside_rate,
+        outside_paid_usd6=_gross(outside),
+        outside_until=latest.stop or now,
+        outside_last_paid=max((paid.epoch for paid in all_outside), default=None),
     )
 
 
@@ -206,16 +225,29 @@ def _assumed_periods(undated: Sequence[Payment], first: Epoch) -> list[tuple[ran
     return [(period, _gross([paid for paid in undated if paid.epoch > period.start]))]
 
 
-def _stated_rate(stated: Sequence[tuple[range, int]], first: Epoch, window: range) -> int:
-    """Scale the income of the latest 30 stated days to the length of `window`. Returns 0 if no
-    statement is recent."""
-    now = window.stop
-    ends = [min(period.stop, now) for period, _ in stated if period.start < now]
-    end = max(ends, default=0)
-    if end <= max(first, now - STATEMENT_LAG_HOURS):
+def _monthly_rate(undated: Sequence[Payment], first: Epoch, window: range) -> int:
+    """Return the income of `window` if payments without a period come once a month, or else 0.
+    Thirty days can contain none or two of them, so the latest one pays for the month before it."""
+    last = max((paid.epoch for paid in undated), default=first)
+    previous = max((paid.epoch for paid in undated if paid.epoch <= last - 24), default=first)
+    if last - previous not in _MONTHLY_GAPS or last <= window.stop - STATEMENT_LAG_HOURS:
         return 0
-    latest = range(max(first, end - WINDOW_HOURS), end)
-    return _spread(stated, latest) * len(window) // len(latest)
+    latest = [paid for paid in undated if paid.epoch > previous]
+    return _gross(latest) * len(window) // (last - previous)
+
+
+def _latest_stated(payments: Sequence[Payment], first: Epoch, now: Epoch) -> range:
+    """Return the epochs of the latest 30 stated days; none if the next statement is overdue."""
+    ends = [
+        (min(paid.period.stop, now), paid.epoch)
+        for paid in payments
+        if paid.period is not None and paid.period.start < now
+    ]
+    end, paid_at = max(ends, default=(0, 0))
+    delay = paid_at - end if end < paid_at <= end + _PAYMENT_TERM_HOURS else 0
+    if end <= max(first, now - STATEMENT_LAG_HOURS - delay):
+        return range(0)
+    return range(max(first, end - WINDOW_HOURS), end)
 
 
 def _rent_rate(payments: Sequence[Payment], window: range) -> int:

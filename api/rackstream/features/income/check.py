@@ -14,7 +14,7 @@ from rackstream.types import EPOCH_SECONDS
 _TITLES: Final = {Result.MATCHES: "Matches", Result.LOW: "Low", Result.UNCHECKED: "Not checked"}
 
 _YARDSTICKS: Final = {
-    Basis.FORECAST: "the rent of the offering’s forecast",
+    Basis.FORECAST: "the rent of the offering’s forecast, lowered by 20 % a year",
     Basis.INDEX: "the lease price index of other operators",
     Basis.HISTORY: "its own rent of the month before",
 }
@@ -58,6 +58,13 @@ def title_of(check: IncomeCheck) -> str:
     return _TITLES[check.result]
 
 
+def describe_warning(check: IncomeCheck) -> str:
+    """Describe the check for a notice. Figures that prove nothing are left out."""
+    if check.result is Result.UNCHECKED and check.yardstick is Basis.HISTORY:
+        return _NO_YARDSTICK
+    return describe_check(check)
+
+
 def describe_check(check: IncomeCheck) -> str:
     """Describe the check's result, figures and benchmark, and what it cannot know."""
     if check.yardstick is None:
@@ -78,7 +85,8 @@ def describe_check(check: IncomeCheck) -> str:
         text += f" {hidden:,} of these hours were reported as idle, but used the energy of work."
         text += " A wrong `idlePower` looks the same."
     if check.forecast_usd6:
-        text += f" The forecast meant to sell hours for {dollars(check.forecast_usd6, decimals=0)}."
+        planned = dollars(check.forecast_usd6, decimals=0)
+        text += f" At this lowered rent, the hours that it planned to sell are worth {planned}."
     if check.result is Result.LOW:
         return (
             f"About {dollars(check.missing_usd6, decimals=0)} of income seems to be missing. {text}"

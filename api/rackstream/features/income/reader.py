@@ -9,6 +9,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Final
 
+from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, AccountState
@@ -28,7 +29,7 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.formatting import CENT, SECONDS_A_DAY
-from rackstream.types import Address, Epoch
+from rackstream.types import Address, ClusterId, Epoch
 
 FROZEN_WHOLE: Final = 2**64 - 1
 """The value of `AccountState.frozen` when a whole account is frozen, including its income."""
@@ -56,9 +57,13 @@ async def final_hours(
     platform: Platform, cluster_id: int, count: int
 ) -> dict[Epoch, ClusterFigures]:
     """Read the metrics of a cluster's last `count` final hours, newest first."""
-    events = platform.oracle.newest_first(
-        ["FiguresFinal"], from_block=platform.block_of("MetricsOracle"), first_indexed=cluster_id
-    )
+    block = await platform.client.block()
+    first_epoch, _ = await platform.registry.epoch_range(cluster_id, block=block.number)
+    last_epoch = (await platform.oracle.reading(cluster_id, block=block.number)).epoch
+    # Asking for more hours than there are would search the whole chain.
+    count = min(last_epoch - first_epoch + 1, count) if last_epoch else 0
+    auditor = RevenueAuditor(platform, ClusterId(cluster_id))
+    events = auditor.hours_newest_first(Epoch(last_epoch - count + 1), block, block.number)
     hours: dict[Epoch, ClusterFigures] = {}
     while len(hours) < count and (event := await anext(events, None)):
         hours[event.fields["epoch"]] = ClusterFigures.unpack(event.fields["figures"])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, TypeVar
 
 from rackstream.audit.cross_checks import CrossChecks
 from rackstream.audit.revenue_auditor import (
@@ -38,6 +38,11 @@ from rackstream.types import Address, ClusterId, Epoch
 
 READINGS_KEPT: Final = 200
 
+_ANCHOR_HOURS: Final = 48
+"""The report before a period anchors the check for omitted ones. It is usually this recent."""
+
+_Read = TypeVar("_Read")
+
 OFFICES: Final = {
     roles.OPERATOR: "operator",
     roles.TRUSTEE: "trustee",
@@ -56,6 +61,15 @@ class Payers:
     measured: Mapping[Epoch, ClusterFigures]
     offices: Mapping[str, list[Address]]
     related: frozenset[Address]
+
+
+@dataclass(frozen=True)
+class Lifetime:
+    """All of a cluster's final hours and payments. `unrelated` leaves out related parties."""
+
+    measured: Mapping[Epoch, ClusterFigures]
+    payments: Sequence[Payment]
+    unrelated: Sequence[Payment]
 
 
 class PayerReader:
@@ -81,8 +95,11 @@ class PayerReader:
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
         """Like `read`, but return None if reading is slow and `max_age_seconds` is set."""
-        payers = self.read(reading, cluster_id)
-        return await (in_time("payers", payers) if self._max_age_seconds else payers)
+        return await self.unless_slow("payers", self.read(reading, cluster_id))
+
+    async def unless_slow(self, part: str, reading: Awaitable[_Read]) -> _Read | None:
+        """Await a reading of past events. A server that caches gives up early, and returns None."""
+        return await (in_time(part, reading) if self._max_age_seconds else reading)
 
     @cached(READINGS_KEPT)
     async def _read(self, reading: BlockReader, cluster_id: ClusterId) -> Payers:
@@ -123,6 +140,22 @@ class PayerReader:
         """Read the accounts that have, or once had, a role in the cluster."""
         grants = await self._history_of(cluster_id).grants.until(at)
         return _officers(grants, await self.issuer(cluster_id, at))
+
+    async def lifetime(self, block: Block, cluster_id: ClusterId) -> Lifetime:
+        """Read all hours and payments of a cluster. Later calls read only the new blocks."""
+        history = await self._whole_history_of(cluster_id)
+        auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=True)
+        (measured, payments), declared, officers = await asyncio.gather(
+            history.until(block, auditor),
+            self._history_of(cluster_id).relations.until(block.number),
+            self.officers(cluster_id, block.number),
+        )
+        unrelated = unrelated_payments(payments, relations_of(declared), officers)
+        return Lifetime(measured, payments, unrelated)
+
+    @cached()
+    async def _whole_history_of(self, cluster_id: ClusterId) -> ClusterHistory:
+        return ClusterHistory(self._platform, cluster_id, kept_days=None)
 
     def _history_of(self, cluster_id: ClusterId) -> ClusterHistory:
         if cluster_id not in self._history:
@@ -196,7 +229,10 @@ class ClusterHistory:
                     return known.measured, known.payments
             else:
                 since = await auditor.first_block(oldest, block)
-                known = _Progress(last_hour=await auditor.last_hour_before(since))
+                earlier = auditor.hours_newest_first(
+                    Epoch(max(oldest - _ANCHOR_HOURS, 0)), block, since - 1
+                )
+                known = _Progress(last_hour=await anext(earlier, None))
                 # A statement's line can be for days long after its payment.
                 income_since = 0
             final, income = await asyncio.gather(

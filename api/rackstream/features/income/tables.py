@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import Final
 
 from rich.markup import escape
@@ -10,6 +11,7 @@ from rich.table import Table
 
 from rackstream.chain.views import WaterfallState
 from rackstream.domain.revenue.revenue_audit import AuditedHour, is_billing_known
+from rackstream.domain.revenue.track_record import GpuTime
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.reader.figures import ClusterPage
@@ -17,7 +19,9 @@ from rackstream.features.income.reader import HoldingRow, PortfolioPage, grown
 from rackstream.features.income.utilisation import RECENT_HOURS, UTILISATION_COLUMN, Utilisation
 from rackstream.formatting import dollars, duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import gpu_hours, money, numbers, table_of
-from rackstream.types import Epoch
+from rackstream.types import ClusterId, Epoch
+
+_MAX_HOURS_LISTED: Final = 7 * 24
 
 BILLING_UNKNOWN: Final = (
     "Customers paid, but the agents report no billable time: it is not known which busy time was"
@@ -26,19 +30,19 @@ BILLING_UNKNOWN: Final = (
 
 
 def clusters_table(
-    rows: Sequence[tuple[ClusterPage, Sequence[str], Utilisation, tuple[str, str]]], now: int
+    rows: Sequence[tuple[ClusterPage, Sequence[str], Utilisation, tuple[str, str, str]]],
 ) -> Table:
     """Build the table of clusters. Each of `rows` has a cluster, its warning labels, its
-    utilisation, and its formatted price and yearly return."""
+    utilisation, and its formatted income per day, price and annual return."""
     table = table_of("Clusters", "id", "share", "GPUs", "status")
     numbers(
         table,
         "shares\nissued",
-        "streaming\na day",
         "uptime",
         UTILISATION_COLUMN,
+        "income\nper day",
         "price",
-        "return\na year",
+        "annual\nreturn",
     )
     for page, marks, utilisation, prices in rows:
         cluster = page.reading
@@ -60,7 +64,6 @@ def clusters_table(
             f"\n{cluster.assurance.label}[/dim]",
             status,
             shares(supply),
-            dollars(_a_day(page, now)),
             percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds),
             str(utilisation),
             *prices,
@@ -68,7 +71,7 @@ def clusters_table(
     return table
 
 
-def facts_table(page: ClusterPage, prices: tuple[str, str], now: int) -> Table:
+def facts_table(page: ClusterPage, prices: tuple[str, str, str]) -> Table:
     cluster = page.reading
     share = page.reading.share
     spec = page.reading.spec
@@ -89,8 +92,7 @@ def facts_table(page: ClusterPage, prices: tuple[str, str], now: int) -> Table:
         ("reserve target", price(spec.reserve_target_usd6)),
         ("shares", f"{shares(issued)} issued of {shares(authorised)} authorised"),
         ("share contract", share.address if share else "–"),
-        ("streaming now, a day", dollars(_a_day(page, now))),
-        *zip(("price a share", "yield a year"), prices, strict=True),
+        *zip(("holders’ income per day", "price per share", "annual yield"), prices, strict=True),
     ):
         table.add_row(*row)
     return table
@@ -114,15 +116,16 @@ def waterfall_table(income: WaterfallState) -> Table:
     return table
 
 
-def portfolio_table(page: PortfolioPage, now: int) -> Table:
+def portfolio_table(page: PortfolioPage, per_day_usd6: Mapping[ClusterId, int], now: int) -> Table:
     table = table_of(f"Portfolio of {page.owner}", "cluster", "share")
-    numbers(table, "shares", "of supply", "earned", "claimed", "claimable", "a day")
+    numbers(table, "shares", "of supply", "earned", "claimed", "claimable", "per day")
     amounts = []
     for row in page.rows:
         unclaimed = grown(row.claimable, now)
         claimed = row.account.claimed_usd6
         ready = 0 if row.is_frozen else unclaimed.usd6
-        amounts.append((claimed + unclaimed.usd6, claimed, ready, unclaimed.a_day))
+        per_day = per_day_usd6.get(row.cluster.reading.id)
+        amounts.append((claimed + unclaimed.usd6, claimed, ready, per_day))
         table.add_row(
             str(row.cluster.reading.id),
             _text(row.share.symbol),
@@ -132,7 +135,10 @@ def portfolio_table(page: PortfolioPage, now: int) -> Table:
         )
     if len(amounts) > 1:
         table.add_section()
-        totals = (_income(sum(column)) for column in zip(*amounts, strict=True))
+        totals = (
+            _income(None if None in column else sum(column))
+            for column in zip(*amounts, strict=True)
+        )
         table.add_row("all", "", "", "", *totals)
     return table
 
@@ -162,9 +168,15 @@ def uptime_table(
 
 
 def hours_table(hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Table:
-    table = table_of(f"Last {len(hours)} measured hours", "hour from (UTC)", "epoch")
+    """Tabulate hours, newest first. More than a week is summed up by day."""
+    title = f"Last {len(hours)} measured hours"
+    is_by_day = len(hours) > _MAX_HOURS_LISTED
+    table = table_of(f"{title}, by day" if is_by_day else title, "hour from (UTC)", "epoch")
     numbers(table, "availability", "busy", "billable", "busy, not billed", "energy")
-    for epoch, hour in hours.items():
+    for _, group in groupby(hours, lambda epoch: epoch // 24 if is_by_day else epoch):
+        epochs = list(group)
+        epoch = epochs[-1]
+        hour = GpuTime.sum_of([hours[epoch] for epoch in epochs])
         contracted = hour.contracted_gpu_seconds
         billable = "–"
         unbilled = "–"
@@ -242,12 +254,10 @@ def _gpu_hours(gpu_seconds: int | None) -> str:
     return "not final" if gpu_seconds is None else gpu_hours(gpu_seconds)
 
 
-def _a_day(page: ClusterPage, now: int) -> int:
-    return 0 if page.paid is None else grown(page.paid, now).a_day
-
-
-def _income(usd6: int) -> str:
+def _income(usd6: int | None) -> str:
     """Format income in cents, or with more decimals if it is less than a cent."""
+    if usd6 is None:
+        return "–"
     return dollars(usd6) if usd6 >= 10_000 else price(usd6)
 
 

@@ -33,11 +33,7 @@ class Utilisation(NamedTuple):
 
 
 async def recent_utilisation(platform: Platform, cluster_id: int) -> Utilisation:
-    first_epoch = (await platform.registry.cluster(cluster_id)).first_epoch
-    last_epoch = (await platform.oracle.reading(cluster_id)).epoch
-    # Asking for more hours than there are would search the whole chain.
-    count = min(last_epoch - first_epoch + 1, RECENT_HOURS) if last_epoch else 0
-    hours = (await final_hours(platform, cluster_id, count)).values()
+    hours = (await final_hours(platform, cluster_id, RECENT_HOURS)).values()
     return Utilisation(
         busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours),
         contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours),

@@ -10,6 +10,7 @@ from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import ClusterSpec, ClusterStatus
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
+from rackstream.domain.revenue.track_record import is_down
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.auctions.cure import cure_usd6
@@ -17,7 +18,7 @@ from rackstream.features.auctions.messages import describe_per_share
 from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.features.income.check import describe_check
+from rackstream.features.income.check import describe_warning
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
@@ -98,14 +99,9 @@ def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
 def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
     if check.is_warning:
         action = _see(cluster_id, "See who pays", "#payers", "cluster view")
-        text = describe_check(check)
-        key = "" if check.result is Result.LOW else check.result
-        yield Notice(Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key)
-
-
-def is_down(hour: ClusterFigures) -> bool:
-    """Whether less than half of an hour's GPU time was available."""
-    return 2 * hour.available_gpu_seconds < hour.contracted_gpu_seconds
+        text = describe_warning(check)
+        kind = Kind.UNPAID_HOURS if check.result is Result.LOW else Kind.UNCHECKED_INCOME
+        yield Notice(kind, WARNING, cluster_id, text, action)
 
 
 def warn_outage(

@@ -39,6 +39,7 @@ class Kind(StrEnum):
     DISPUTED = "Disputed figures"
     SUSPENDED = "Suspended"
     UNPAID_HOURS = "Unpaid GPU time"
+    UNCHECKED_INCOME = "Income not checked"
     COST_RISE = "Costs will rise"
     DELEGATION = "Delegate to vote"
     VOTE = "Vote"

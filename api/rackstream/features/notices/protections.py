@@ -17,6 +17,7 @@ from rackstream.domain.attestation.promise import Level
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.features.notices.notice import Kind, Notice
 from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.formatting import dollars, utc
 
@@ -43,6 +44,14 @@ class Protection:
     def term(self, cluster_id: int) -> str:
         """Format the result as one of a plan's terms. `Review` groups terms by first word."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
+
+
+def not_noticed(protections: Sequence[Protection], notices: Sequence[Notice]) -> list[Protection]:
+    """Leave out the income protection if a notice already says the same."""
+    kinds = Kind.UNPAID_HOURS, Kind.UNCHECKED_INCOME
+    if any(notice.kind in kinds for notice in notices):
+        return [protection for protection in protections if protection.topic != "income"]
+    return list(protections)
 
 
 def assess_gpus(assurance: Assurance) -> Protection:
@@ -90,7 +99,7 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
 def assess_income(check: IncomeCheck | None) -> Protection:
     """Assess a live cluster's income. `check` is None while payments are being read."""
     if check and check.result is Result.MATCHES:
-        text = "It is near what was expected. Income above that could be withheld unseen."
+        text = "No income seems to be withheld. This does not mean that a forecast was met."
         return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
     if check and check.result is Result.LOW:
         text = "It is far below what the GPUs’ work is worth."

@@ -15,6 +15,7 @@ from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, ClusterStatus
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.track_record import is_down
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import ChainError
@@ -27,7 +28,7 @@ from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages, protections
 from rackstream.features.notices.income_checks import IncomeChecker
-from rackstream.features.notices.notice import INFO, Kind, Notice, by_urgency
+from rackstream.features.notices.notice import INFO, Notice, by_urgency
 from rackstream.features.notices.officers import OfficerReader
 from rackstream.features.notices.protections import Protection, Standing
 from rackstream.features.offerings.contract import OfferingState, first_block
@@ -112,9 +113,7 @@ class NoticeReader:
                 orders = await self._officers.against_buyer(reading.block, cluster_id, buyer)
                 terms += [order.term for order in orders]
             found = await self.protections(reading, cluster_id, party) if party else []
-            if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
-                # Omit the income protection if a notice already says the same, with figures.
-                found = [check for check in found if check.topic != "income"]
+            found = protections.not_noticed(found, notices)
             terms += [*(item.term for item in notices), *(item.term(cluster_id) for item in found)]
         return terms
 
@@ -221,7 +220,7 @@ class NoticeReader:
                 "postedFigures", cluster_id, epoch, block=block.number
             )
             found[epoch] = ClusterFigures.unpack(word)
-            if not messages.is_down(found[epoch]):
+            if not is_down(found[epoch]):
                 break
         return found
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from rackstream.features.clusters.commands import cluster
-from rackstream.formatting import price
+from rackstream.formatting import dollars, price
 from rackstream.kit.cli.options import cluster_argument
 
 if TYPE_CHECKING:
@@ -47,12 +47,13 @@ async def list_clusters(run: Run) -> None:
         listed["recentUtilisationBps"] = utilisation.bps
         grave = [check.title for check in protections if check.standing == "warning"]
         ask = price(priced.price_usd6) if priced.price_usd6 else "–"
-        rows.append((priced.cluster, [*marks(notices), *grave], utilisation, (ask, returns)))
+        labels = list(dict.fromkeys([*marks(notices), *grave]))
+        rows.append((priced.cluster, labels, utilisation, (_per_day(priced), ask, returns)))
     if not rows:
         hint = "No cluster is registered yet. `rackstream cluster register` registers one."
         run.show(document, hint)
         return
-    run.show(document, tables.clusters_table(rows, await run.platform.now()))
+    run.show(document, tables.clusters_table(rows))
 
 
 @cluster.reads("view")
@@ -63,6 +64,7 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     from rackstream.features.income import reader, schemas, tables
     from rackstream.features.income.sources import PayerReader
     from rackstream.features.income.utilisation import recent_utilisation
+    from rackstream.features.notices.protections import not_noticed
     from rackstream.features.notices.reader import NoticeReader
     from rackstream.features.outlooks.reader import OutlookReader
     from rackstream.features.outlooks.schemas import payers_answer
@@ -85,8 +87,8 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
         | {"recentUtilisationBps": utilisation.bps}
         | _fields(priced, notices, protections),
         *map(str, notices),
-        *(protection.term(cluster_id) for protection in protections),
-        tables.facts_table(priced.cluster, price_cells(priced), await run.platform.now()),
+        *(protection.term(cluster_id) for protection in not_noticed(protections, notices)),
+        tables.facts_table(priced.cluster, (_per_day(priced), *price_cells(priced))),
         tables.waterfall_table(reading.income),
         payers_table(found),
     )
@@ -99,12 +101,17 @@ async def _for_investors(
     from rackstream.features.trades.yields import read_prices
 
     clusters = list((await at.by_id(cluster_ids)).values())
-    prices = await read_prices(trades, reader.payers, None, at, clusters)
+    prices = await read_prices(trades, reader.payers, reader.loans, at, clusters)
     notices = await reader.read_many(at, cluster_ids)
     return [
         (priced, notices[cluster.id], await reader.protections(at, cluster.id))
         for cluster, priced in zip(clusters, prices, strict=True)
     ]
+
+
+def _per_day(priced: PricedCluster) -> str:
+    usd6 = priced.income_per_day_usd6
+    return "–" if usd6 is None else dollars(usd6)
 
 
 def _fields(
@@ -116,6 +123,7 @@ def _fields(
         "askUsd6": priced.quotes.ask_usd6,
         "bidUsd6": priced.quotes.bid_usd6,
         "yieldBps": priced.share_yield and priced.share_yield.bps,
+        "incomePerDayUsd6": priced.income_per_day_usd6,
         "notices": listed_notices(notices),
         "protections": [ListedProtection.from_record(check) for check in protections],
     }

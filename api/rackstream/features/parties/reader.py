@@ -48,7 +48,7 @@ class PartyReader:
         directory: Directory,
         cache_seconds: float = 0,
     ) -> None:
-        records = RecordReader(platform, shared)
+        records = RecordReader(shared)
 
         async def read_record(operator: Address) -> Record:
             return await records.read(await chain.latest(), operator)

@@ -8,20 +8,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from typing import Final
 
-from rackstream.audit.revenue_auditor import RevenueAuditor, relations_of
 from rackstream.chain import roles
-from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent, totals
+from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
-from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.revenue.income_sources import WINDOW_HOURS, unrelated_payments
+from rackstream.domain.revenue.income_sources import WINDOW_HOURS
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.income.sources import ClusterHistory
 from rackstream.features.notices.reader import NoticeReader
-from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 4
@@ -65,8 +61,7 @@ class _Term:
 class RecordReader:
     """Reads operators' records. Its methods raise Unavailable or ChainError."""
 
-    def __init__(self, platform: Platform, shared: NoticeReader) -> None:
-        self._platform = platform
+    def __init__(self, shared: NoticeReader) -> None:
         self._shared = shared
 
     async def read(self, reading: BlockReader, operator: Address) -> Record:
@@ -78,8 +73,8 @@ class RecordReader:
                 changes[cluster_id].append(event)
 
         async def in_cluster(cluster_id: ClusterId) -> Record:
-            history, _ = await self._followed(cluster_id)
-            terms = await _terms(changes[cluster_id], history.grants, reading.block)
+            times = self._shared.loans.distributions(cluster_id)
+            terms = await _terms(changes[cluster_id], times, reading.block)
             return await self._in_cluster(reading, cluster_id, terms)
 
         return Record.sum_of(await map_concurrently(in_cluster, changes, _PARALLEL))
@@ -88,17 +83,14 @@ class RecordReader:
         self, reading: BlockReader, cluster_id: ClusterId, terms: Sequence[_Term]
     ) -> Record:
         block = reading.block
-        history, distributions = await self._followed(cluster_id)
-        auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=True)
-        audited, distributed, cluster = await asyncio.gather(
-            history.until(block, auditor),
-            distributions.until(block.number),
+        lifetime, distributed, cluster = await asyncio.gather(
+            self._shared.payers.lifetime(block, cluster_id),
+            self._shared.loans.distributions(cluster_id).until(block.number),
             reading.cluster(cluster_id),
         )
-        measured, payments = audited
-        hours = [hour for epoch, hour in measured.items() if _has_epoch(terms, epoch)]
-        paid = [payment for payment in payments if _has_epoch(terms, payment.epoch)]
-        unrelated = await self._unrelated(paid, cluster_id, block.number)
+        hours = [hour for epoch, hour in lifetime.measured.items() if _has_epoch(terms, epoch)]
+        paid = [payment for payment in lifetime.payments if _has_epoch(terms, payment.epoch)]
+        unrelated = [payment for payment in lifetime.unrelated if _has_epoch(terms, payment.epoch)]
         reported_usd6 = _sum([payment for payment in unrelated if payment.source is Source.OUTSIDE])
         last_epoch = cluster.registered.last_epoch or epoch_at(block.time)
         # A term that ended after the cluster's last hour is not a dismissal.
@@ -119,19 +111,6 @@ class RecordReader:
             dismissals=len(dismissed),
         )
 
-    async def _unrelated(
-        self, payments: Sequence[Payment], cluster_id: ClusterId, at: int
-    ) -> list[Payment]:
-        history, _ = await self._followed(cluster_id)
-        declared, grants, issuer = await asyncio.gather(
-            history.relations.until(at),
-            history.grants.until(at),
-            self._shared.payers.issuer(cluster_id, at),
-        )
-        grantees = {event.fields["account"] for event in grants}
-        officers = grantees.union(*issuer.values())
-        return unrelated_payments(payments, relations_of(declared), officers)
-
     async def _has_defaulted(
         self, reading: BlockReader, cluster_id: ClusterId, terms: Sequence[_Term]
     ) -> bool:
@@ -149,15 +128,6 @@ class RecordReader:
             return False
         opened = await shared.auctions.openings(sale.auction, block)
         return any(event.fields["facility"] != ZERO_ADDRESS for event in _during(terms, opened))
-
-    @cached()
-    async def _followed(self, cluster_id: ClusterId) -> tuple[ClusterHistory, FollowedEvents]:
-        """Return the caches of a cluster's whole history, and of its distributions."""
-        platform = self._platform
-        return (
-            ClusterHistory(platform, cluster_id, kept_days=None),
-            FollowedEvents.of(totals.distributions(platform, cluster_id)),
-        )
 
 
 async def _terms(changes: Sequence[DecodedEvent], times: FollowedEvents, now: Block) -> list[_Term]:

@@ -67,7 +67,7 @@ async def view(
     loans = await read_collateral(run.platform, owner)
     parts: list[RenderableType] = []
     if page.rows:
-        parts.append(portfolio_table(page, now))
+        parts.append(portfolio_table(page, valuation.per_day_usd6 or {}, now))
     if loans:
         parts.append(collateral_table(loans))
     if positions:

@@ -16,6 +16,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.reader import HoldingRow
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.notices.protections import Protection
 from rackstream.features.portfolios import positions
@@ -25,6 +26,7 @@ from rackstream.features.portfolios.notices import WalletNotices
 from rackstream.features.portfolios.positions import Default, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
 from rackstream.features.share_loans.reader.share_value import book_value_down
+from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.orders import Order
 from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
@@ -55,13 +57,22 @@ class Exposure:
 
 @dataclass(frozen=True, slots=True)
 class Valuation:
-    """A portfolio at Unix time `at`. `holdings` maps each cluster to the book value held in it."""
+    """A portfolio at Unix time `at`. `holdings` maps each cluster to the book value held in it.
+
+    `daily_usd6` is 24 hours at the present rate of streaming. `per_day_usd6` is what the shares of
+    each cluster have paid on an average recent day; None if that is unknown.
+    """
 
     holdings: Mapping[ClusterProfile, int]
     claimable_usd6: int
     daily_usd6: int
     at: int
     rates: DailyRates | None = None
+    per_day_usd6: Mapping[ClusterId, int] | None = None
+
+    @property
+    def income_per_day_usd6(self) -> int | None:
+        return None if self.per_day_usd6 is None else sum(self.per_day_usd6.values())
 
     @property
     def book_usd6(self) -> int:
@@ -80,11 +91,10 @@ class Valuation:
     @property
     def amounts(self) -> dict[str, int]:
         """The portfolio's book value, claimable money and daily income, by label."""
-        return {
-            "Book value": self.book_usd6,
-            "Ready to claim": self.claimable_usd6,
-            "A day, now": self.daily_usd6,
-        }
+        amounts = {"Book value": self.book_usd6, "Ready to claim": self.claimable_usd6}
+        if self.income_per_day_usd6 is not None:
+            amounts["Income per day"] = self.income_per_day_usd6
+        return amounts
 
     @property
     def rate(self) -> DailyRate | None:
@@ -161,13 +171,33 @@ class PortfolioReader:
         units = held_units(account)
         page = account.page
         profiles = await map_concurrently(partial(self.profile, reading), sorted(+units), PARALLEL)
+        per_day = await map_concurrently(partial(self.per_day_down, reading), page.rows, PARALLEL)
+        known = {
+            row.cluster.reading.id: usd6
+            for row, usd6 in zip(page.rows, per_day, strict=True)
+            if usd6 is not None
+        }
         return Valuation(
-            {cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles},
-            sum(row.ready.usd6 for row in page.rows) + account.due_usd6,
-            page.claimable.a_day if page.rows else 0,
-            max(now, reading.block.time),
-            rates,
+            holdings={
+                cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles
+            },
+            claimable_usd6=sum(row.ready.usd6 for row in page.rows) + account.due_usd6,
+            daily_usd6=page.claimable.a_day if page.rows else 0,
+            at=max(now, reading.block.time),
+            rates=rates,
+            per_day_usd6=None if None in per_day else known,
         )
+
+    async def per_day_down(self, reading: BlockReader, row: HoldingRow) -> int | None:
+        """Return a holding's part of its cluster's income per day; None if that is unknown."""
+        units = row.account.balance - row.account.assigned
+        if not units:
+            return 0
+        shared = self.accounts.notices
+        cluster = row.cluster.reading
+        payers = await shared.payers.find(reading, cluster.id)
+        income = await read_holder_income(reading, cluster, payers, shared.loans)
+        return income.per_day_usd6 * units // row.share.supply if income else None
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
         """Compute the cost, worth and gain of each of the account's holdings, sorted by cluster."""

@@ -103,6 +103,7 @@ class ValuationAnswer(Model):
     )
     claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
     daily_usd6: BigInteger = Field(description="Income of 24 hours at the present rate.")
+    income_per_day_usd6: BigInteger | None = Field(description="The average of the last 30 days.")
     operators: list[ListedExposure] = Field(
         description="A cluster counts for each of its operators."
     )
@@ -158,8 +159,9 @@ def valuation_answer(block: Block, valuation: Valuation) -> ValuationAnswer:
     converted = None
     rate = valuation.rate
     if valuation.rates:
+        amounts = valuation.book_usd6, valuation.claimable_usd6, valuation.daily_usd6
         book, claimable, daily = (
-            f"{rate.convert_down(usd6):f}" if rate else None for usd6 in valuation.amounts.values()
+            f"{rate.convert_down(usd6):f}" if rate else None for usd6 in amounts
         )
         converted = ConvertedAmounts.from_record(
             valuation.rates, rate_day=rate and rate.day, book=book, claimable=claimable, daily=daily

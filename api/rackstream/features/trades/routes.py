@@ -17,6 +17,7 @@ from rackstream.domain.amounts import names_dollars, names_shares
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, ClusterReading
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.trades.messages import TradeRefused, describe_quote, share_count
 from rackstream.features.trades.orders import Order, Take
@@ -31,7 +32,6 @@ from rackstream.features.trades.schemas import (
     yield_answer,
 )
 from rackstream.features.trades.yields import PricedCluster, read_prices
-from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.api import AfterQuery, BeforeQuery, ClusterIdPath, LimitQuery
 from rackstream.kit.web.fields import parse_dollars, parse_price, parse_shares
 from rackstream.kit.web.routes import Routes
@@ -55,17 +55,17 @@ def parse_takes(text: str) -> dict[bytes, int]:
 async def priced_clusters(
     site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
 ) -> list[PricedCluster]:
-    """Read the market prices and yields of clusters, using the site's caches."""
-    return await read_prices(
-        site.get(TradeCache), site.get(PayerReader), site.find(IndexQueries), reading, clusters
-    )
+    """Read the market prices of clusters, using the site's caches."""
+    return await read_prices(site.get(TradeCache), site.get(PayerReader), None, reading, clusters)
 
 
 async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:
     cluster, _ = await asyncio.gather(
         reading.cluster(cluster_id), site.get(TradeCache).quotes(reading.block, cluster_id)
     )
-    return (await priced_clusters(site, reading, [cluster]))[0]
+    readers = site.get(TradeCache), site.get(PayerReader), site.get(LoanCache)
+    (priced,) = await read_prices(*readers, reading, [cluster])
+    return priced
 
 
 routes: Final = Routes(

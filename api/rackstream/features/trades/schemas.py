@@ -67,7 +67,7 @@ class MeasuredYield(Model):
     since: int
     until: int
     is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
-    income_usd6: BigInteger = Field(description="Assigned to all holders in this period.")
+    income_usd6: BigInteger = Field(description="All holders' income for this period.")
     value_usd6: BigInteger = Field(description="All shares at `priceUsd6`.")
     yield_bps: BigInteger = Field(description="Yearly yield, rounded down.")
     write_off_bps: BigInteger | None = Field(
@@ -81,6 +81,10 @@ class YieldAnswer(Model):
     ask_usd6: BigInteger | None = Field(description="The price at which anyone can buy $1,000.")
     bid_usd6: BigInteger | None = Field(description="The price at which anyone can sell $1,000.")
     price_usd6: BigInteger | None = Field(description="The price of the yield: `askUsd6`.")
+    income_per_day_usd6: BigInteger | None = Field(description="All holders' 30-day average.")
+    last_paid_at: int | None = Field(
+        description="The latest invoice or prepayment, if the income is accrued from those."
+    )
     measured: MeasuredYield | None = Field(
         description="Null without a price, in the first hour, or if the cluster is not operating."
     )

@@ -60,6 +60,8 @@ def price_cells(priced: PricedCluster) -> tuple[str, str]:
     net_bps = found.after_write_off_bps
     if net_bps is not None:
         sign = "-" if net_bps < 0 else ""
-        lines.append(f"[dim]{sign}{percent(abs(net_bps), BPS)} after write-off[/dim]")
+        lines.append(f"[dim]{sign}{percent(abs(net_bps), BPS)} after depreciation[/dim]")
     lines.append(f"[dim]{duration(found.seconds // unit * unit)} measured[/dim]")
+    if priced.last_paid_at:
+        lines.append(f"[dim]accrued; last paid on {utc(priced.last_paid_at)[:10]}[/dim]")
     return price(found.price_usd6), "\n".join(lines)

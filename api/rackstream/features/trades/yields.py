@@ -1,9 +1,6 @@
 """Computes a share's price and yield. Amounts are in 10⁻⁶ dollars.
 
-1. The income is what the waterfall assigned to the holders in the last 30 days. If the cluster is
-   younger, or the database index is unavailable, the period begins when the cluster went live.
-   Income from related parties is deducted. Income from outside the platform is capped at its latest
-   hourly rate × the period's hours, so that a prepayment does not inflate the yield.
+1. The income is the holders' income of 30 days, without related parties (`holder_income.py`).
 2. The price is the ask price for $1,000 of shares. Without enough offers there is no price and no
    yield. Past trades are ignored, because anybody can stage a trade for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.
@@ -14,25 +11,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from rackstream.chain.views import ClusterStatus
 from rackstream.domain.revenue.income_sources import IncomeSources
-from rackstream.errors import NotStarted, StoreUnavailable
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.trades.holder_income import (
+    PERIOD_SECONDS,
+    HolderIncome,
+    operating_seconds,
+    read_holder_income,
+)
 from rackstream.features.trades.reader import Quotes, TradeCache
 from rackstream.formatting import SECONDS_A_DAY, UNIT
-from rackstream.types import BPS, EPOCH_SECONDS, ClusterId
+from rackstream.types import BPS, EPOCH_SECONDS
 
-if TYPE_CHECKING:
-    from rackstream.index.queries import IndexQueries
-
-PERIOD_SECONDS: Final = 30 * SECONDS_A_DAY
 YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
 
 
@@ -77,18 +74,25 @@ class ShareYield:
 class PricedCluster:
     """A cluster with its market prices, and the income figures needed for its yield.
 
-    `earlier_usd6` is the holders' total income up to 30 days ago. If it is None, the yield covers
-    the whole time since the cluster went live. `income` is None while it is still being loaded.
+    `holders` and `income` are None if they are unknown, or still being loaded.
     """
 
     cluster: ClusterPage
     quotes: Quotes
-    earlier_usd6: int | None
+    holders: HolderIncome | None
     income: IncomeSources | None
 
     @property
     def price_usd6(self) -> int | None:
         return self.quotes.ask_usd6
+
+    @property
+    def income_per_day_usd6(self) -> int | None:
+        return self.holders.per_day_usd6 if self.holders else None
+
+    @property
+    def last_paid_at(self) -> int | None:
+        return self.holders.last_paid_at if self.holders else None
 
     @property
     def share_yield(self) -> ShareYield | None:
@@ -97,17 +101,15 @@ class PricedCluster:
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
         """The yield at a share price. None without a price, or in the cluster's first hour."""
         reading = self.cluster.reading
-        now = self.cluster.now
-        age = _age(reading, now)
+        age = operating_seconds(reading, self.cluster.now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):
             return None
-        if self.income is None:
+        if self.holders is None:
             return None
-        assigned_usd6 = reading.income.holders_assigned - (self.earlier_usd6 or 0)
         return ShareYield(
-            income_usd6=max(assigned_usd6 - self.income.excluded_usd6, 0),
-            seconds=age if self.earlier_usd6 is None else PERIOD_SECONDS,
-            until=now,
+            income_usd6=self.holders.lasting_usd6,
+            seconds=self.holders.seconds,
+            until=self.holders.until,
             supply=reading.share.supply,
             price_usd6=price_usd6,
             life_left_seconds=reading.spec.depreciation_life_seconds - age,
@@ -117,40 +119,23 @@ class PricedCluster:
 async def read_prices(
     trades: TradeCache,
     payers: PayerReader,
-    index: IndexQueries | None,
+    loans: LoanCache | None,
     reading: BlockReader,
     clusters: Sequence[ClusterReading],
 ) -> list[PricedCluster]:
-    """Read the clusters' prices and yields. Raises the errors of `ChainClient.request`."""
-    now = reading.block.time
-    old = [cluster.id for cluster in clusters if _age(cluster, now) > PERIOD_SECONDS]
-    earlier, quotes, paid = await asyncio.gather(
-        _assigned_before(index, old, now - PERIOD_SECONDS),
-        asyncio.gather(*(trades.quotes(reading.block, cluster.id) for cluster in clusters)),
-        asyncio.gather(*(payers.find(reading, cluster.id) for cluster in clusters)),
-    )
-    return [
-        PricedCluster(
-            ClusterPage(cluster, now),
-            quoted,
-            earlier.get(cluster.id),
-            found.income if found else None,
+    """Read the clusters' prices and yields. A list that shows no yields passes no `loans`, which
+    saves reading past distributions. Raises the errors of `ChainClient.request`."""
+
+    async def read(cluster: ClusterReading) -> PricedCluster:
+        quotes, paid = await asyncio.gather(
+            trades.quotes(reading.block, cluster.id), payers.find(reading, cluster.id)
         )
-        for cluster, quoted, found in zip(clusters, quotes, paid, strict=True)
-    ]
+        holders = read_holder_income(reading, cluster, paid, loans)
+        return PricedCluster(
+            cluster=ClusterPage(cluster, reading.block.time),
+            quotes=quotes,
+            holders=await payers.unless_slow("yield", holders),
+            income=paid.income if paid else None,
+        )
 
-
-def _age(cluster: ClusterReading, now: int) -> int:
-    """Return the seconds since the cluster went live; 0 if it is not yet live or is retired."""
-    if cluster.registered.status not in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED):
-        return 0
-    return now - cluster.registered.first_epoch * EPOCH_SECONDS
-
-
-async def _assigned_before(
-    queries: IndexQueries | None, clusters: Sequence[ClusterId], second: int
-) -> Mapping[ClusterId, int]:
-    if queries is not None and clusters:
-        with suppress(StoreUnavailable, NotStarted):
-            return await queries.holders_assigned_before(clusters, second)
-    return {}
+    return await asyncio.gather(*map(read, clusters))

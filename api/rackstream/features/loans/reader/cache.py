@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.features.clusters.reader.blocks import BlockReader
@@ -26,6 +27,9 @@ class LoanCache:
     async def loans(self, reading: BlockReader, cluster_id: int) -> LoansReading | None:
         known = reading.known(cluster_id)
         return await unless_broken(self.read_loans(reading.block, known), known)
+
+    def distributions(self, cluster_id: ClusterId) -> FollowedEvents:
+        return self._loan_reader.distributions(cluster_id)
 
     async def pending_calls(self, reading: BlockReader, cluster_id: int) -> list[PendingCall]:
         """List the proposed calls that await consent or the end of their notice period."""

@@ -330,11 +330,15 @@ class LoanReader:
         )
         return Coverage(since, now, await self.earned_usd6(cluster_id, since, block), due)
 
-    async def earned_usd6(self, cluster_id: ClusterId, since: int, block: Block) -> int:
-        """Sum the income distributed after the Unix time `since`, net of running cost."""
-        events = self._distributed.setdefault(
+    def distributions(self, cluster_id: ClusterId) -> FollowedEvents:
+        """Follow a cluster's `IncomeDistributed` events."""
+        return self._distributed.setdefault(
             cluster_id, FollowedEvents.of(totals.distributions(self._platform, cluster_id))
         )
+
+    async def earned_usd6(self, cluster_id: ClusterId, since: int, block: Block) -> int:
+        """Sum the income distributed after the Unix time `since`, net of running cost."""
+        events = self.distributions(cluster_id)
         earned = 0
         for event in reversed(await events.until(block.number)):
             if await events.time_of(event) < since:

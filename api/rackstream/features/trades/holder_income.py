@@ -1,0 +1,155 @@
+"""Measures what a cluster has recently paid its holders. The yield and the income per day use it.
+
+The income is what the waterfall assigned to holders in the last 30 days, or since the start of a
+younger cluster. That misleads if payments are for other days than those on which they arrive: 30
+days can contain no monthly invoice, or two. The income is then accrued instead: the earnings of the
+latest 30 days that are paid for, less running costs, loan payments and the reserve's part.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from math import ceil
+from typing import Final
+
+from rackstream.chain.contracts.totals import MissingEvents
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.domain.revenue.income_sources import WINDOW_HOURS
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.clusters.outlook import cost_terms
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.income.sources import Payers
+from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import BPS, EPOCH_SECONDS
+
+PERIOD_SECONDS: Final = WINDOW_HOURS * EPOCH_SECONDS
+
+_TOLERANCE_BPS: Final = 100
+"""Income is accrued if earnings and payments differ by more than this part of the earnings."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HolderIncome:
+    """The income of all holders in the `seconds` before the Unix time `until`.
+
+    Attributes:
+        lasting_usd6: The part that counts for the yield: without related parties and prepayments.
+        last_paid_at: If the income is accrued, the hour of the latest payment from outside.
+    """
+
+    usd6: int
+    lasting_usd6: int
+    seconds: int
+    until: int
+    last_paid_at: int | None = None
+
+    @property
+    def per_day_usd6(self) -> int:
+        """The daily average, rounded down. A few hours are not extrapolated to a day."""
+        return self.usd6 * SECONDS_A_DAY // max(self.seconds, SECONDS_A_DAY)
+
+
+def operating_seconds(cluster: ClusterReading, now: int) -> int:
+    """Return the seconds since the cluster went live; 0 if it is not yet live or is retired."""
+    if not _is_operating(cluster):
+        return 0
+    return max(now - cluster.registered.first_epoch * EPOCH_SECONDS, 0)
+
+
+def _is_operating(cluster: ClusterReading) -> bool:
+    return cluster.registered.status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
+
+
+async def read_holder_income(
+    reading: BlockReader, cluster: ClusterReading, payers: Payers | None, loans: LoanCache | None
+) -> HolderIncome | None:
+    """Read the holders' recent income. It is unknown without `payers`. After the first 30 days, it
+    is also unknown without `loans`, or if the node omits distributions."""
+    now = reading.block.time
+    if not _is_operating(cluster):
+        return HolderIncome(usd6=0, lasting_usd6=0, seconds=0, until=now)
+    if payers is None:
+        return None
+    income = payers.income
+    age = operating_seconds(cluster, now)
+    usd6 = cluster.income.holders_assigned
+    if age > PERIOD_SECONDS:
+        if loans is None:
+            return None
+        try:
+            assigned = await _recently_assigned(loans.distributions(cluster.id), reading.block)
+        except MissingEvents:
+            return None
+        earned = income.customers_rate_usd6 + income.outside_rate_usd6
+        if abs(income.outside_rate_usd6 - income.outside_paid_usd6) * BPS > earned * _TOLERANCE_BPS:
+            debts = await loans.loans(reading, cluster.id)
+            lenders_usd6 = _debt_service_up(debts, now) if debts else assigned["tranchesUsd6"]
+            return _accrued(cluster, payers, earned - lenders_usd6)
+        usd6 = assigned["holdersUsd6"]
+    return HolderIncome(
+        usd6=usd6,
+        lasting_usd6=max(usd6 - income.excluded_usd6, 0),
+        seconds=min(age, PERIOD_SECONDS),
+        until=now,
+    )
+
+
+async def _recently_assigned(distributions: FollowedEvents, block: Block) -> Counter[str]:
+    """Sum the fields of the last 30 days' distributions. The period begins on the hour, so that it
+    has 30 daily payments even if their seconds vary."""
+    sums = Counter[str]()
+    for event in reversed(await distributions.until(block.number)):
+        if epoch_at(await distributions.time_of(event)) <= epoch_at(block.time) - WINDOW_HOURS:
+            break
+        sums.update(event.fields)
+    return sums
+
+
+def _debt_service_up(debts: LoansReading, now: int) -> int:
+    """Return what lenders can take of 30 days' income: their instalments, and in a default their
+    arrears. A cash sweep takes the whole debt."""
+    usd6 = 0
+    for loan in debts.loans:
+        service = loan.service
+        start = max(now - PERIOD_SECONDS, service.starts_at)
+        due = service.due_up(start, start + PERIOD_SECONDS)
+        if loan.is_in_default:
+            due += loan.debt_usd6 - service.scheduled_down(now)
+        usd6 += loan.debt_usd6 if loan.state.is_swept else min(due, loan.debt_usd6)
+    return usd6
+
+
+def _accrued(cluster: ClusterReading, payers: Payers, after_debt_usd6: int) -> HolderIncome:
+    income = payers.income
+    spec = cluster.spec
+    reserve_usd6 = cluster.income.reserve_assigned - cluster.income.reserve_drawn
+    room_usd6 = max(spec.reserve_target_usd6 - reserve_usd6, 0)
+
+    def after_reserve(usd6: int) -> int:
+        return max(usd6 - min(usd6 * spec.reserve_share_bps // BPS, room_usd6), 0)
+
+    surplus_usd6 = after_debt_usd6 - _running_cost_up(cluster, payers)
+    return HolderIncome(
+        usd6=after_reserve(surplus_usd6 + income.related_usd6),
+        lasting_usd6=after_reserve(surplus_usd6),
+        seconds=PERIOD_SECONDS,
+        until=income.outside_until * EPOCH_SECONDS,
+        last_paid_at=income.outside_last_paid and income.outside_last_paid * EPOCH_SECONDS,
+    )
+
+
+def _running_cost_up(cluster: ClusterReading, payers: Payers) -> int:
+    """Compute the cost of the latest 30 days that are paid for, at today's terms."""
+    terms = cost_terms(cluster.spec)
+    until = payers.income.outside_until
+    period = range(until - WINDOW_HOURS, until)
+    hours = [hour for epoch, hour in payers.measured.items() if epoch in period]
+    if not hours:
+        return ceil(terms.max_cost(PERIOD_SECONDS))
+    energy_wh = sum(hour.energy_wh for hour in hours)
+    gpu_seconds = sum(hour.available_gpu_seconds for hour in hours)
+    return ceil(terms.cost(len(hours), energy_wh, gpu_seconds) * WINDOW_HOURS / len(hours))
