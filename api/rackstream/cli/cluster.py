@@ -7,6 +7,7 @@ import rackstream.features.income.commands
 import rackstream.features.outlooks.cluster_commands
 import rackstream.features.outlooks.commands
 import rackstream.features.parties.commands
+import rackstream.features.portfolios.returns.commands
 import rackstream.features.sales.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
 

@@ -15,11 +15,13 @@ from rackstream.features.shortcuts.hours import (
     describe_dispute_window,
     local_reporters,
 )
+from rackstream.features.shortcuts.selling import sell
 from rackstream.kit.cli.run import Run
 from rackstream.kit.local_node import require_shortcuts
 from rackstream.library import values
 from rackstream.library.calls import log
 from rackstream.library.runner import Runner
+from rackstream.library.sale_result import SoldCluster
 from rackstream.library.simulation import simulate
 from rackstream.library.simulation_input import (
     Daily,
@@ -145,6 +147,19 @@ class ShortcutVerbs:
         for text in dict.fromkeys(text for result in found for text in result.warnings):
             log.warning(text)
         return found if is_list(cluster_id) else found[0]
+
+    @keywords(price="dollars")
+    def sell_cluster(self, cluster_id: ClusterName, dollars: Amount) -> SoldCluster:
+        """Sell a cluster's hardware to a test buyer, and pay out the price and the reserve.
+
+        The holders vote for the sale if the price covers the debt. Otherwise a lender enforces a
+        default. With the auction, this takes about 40 days, in which every cluster repeats its last
+        simulated day. After an interruption, the same call continues.
+        """
+        number = self._runner.cluster_id(cluster_id)
+        usd6 = values.dollars("dollars", dollars)
+        sale = self._runner.fetch(lambda run: sell(run.platform, number, usd6, log.warning))
+        return SoldCluster.from_record(sale, sale.division, cluster_id=number, price_usd6=usd6)
 
     def _values_of(self, cluster_id: int, arguments: Mapping[str, object]) -> DailyValues:
         own = dict(arguments)

@@ -51,6 +51,8 @@ from rackstream.features.payments.routes import routes as payments_routes
 from rackstream.features.portfolios.notices import NoticePolls
 from rackstream.features.portfolios.rate_file import RateFiles
 from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.reader import ReturnReader
+from rackstream.features.portfolios.returns.routes import routes as returns_routes
 from rackstream.features.portfolios.routes import routes as portfolios_routes
 from rackstream.features.sales.reader import SalesCache, SalesReader
 from rackstream.features.sales.routes import routes as sales_routes
@@ -108,6 +110,7 @@ ROUTES: Final = (
     parties_routes,
     share_loans_routes,
     portfolios_routes,
+    returns_routes,
     outcomes.routes,
     own_figures.routes,
     ready.routes,
@@ -204,6 +207,7 @@ def create_app(
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
             *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
             *(notices.payers, OutlookReader(notices, accounts.trades, accounts.leases)),
+            ReturnReader(portfolios),
             NoticePolls(reader, accounts, portfolios.notices),
             RateFiles(settings.rates),
             *(() if index is None else (index, index.queries)),

@@ -15,7 +15,8 @@ from rich.table import Table
 from rackstream.dev.scenario.outcome import LifeOutcome, MonthResult
 from rackstream.dev.scenario.payment_reserve import ReserveResult
 from rackstream.dev.scenario.plan import LifeEnding
-from rackstream.formatting import dollars
+from rackstream.dev.scenario.returns import holders_irr_bps, holders_value_usd6, lender_irr_bps
+from rackstream.formatting import dollars, yearly
 from rackstream.kit.cli.json_output import camel_case
 
 WIDTH: Final = 88
@@ -70,6 +71,10 @@ def _short(usd6: int) -> str:
     return f"${whole / 10**6:,.1f}m" if whole >= 10**8 else f"${whole:,}"
 
 
+def _rate(bps: int | None) -> str:
+    return "–" if bps is None else yearly(bps)
+
+
 def _facts(outcome: LifeOutcome) -> str:
     plan = outcome.plan
     months = max(len(outcome.months) - 1, 0)
@@ -91,7 +96,8 @@ def _people(outcome: LifeOutcome) -> Table:
     paid = sum(investor.paid for investor in outcome.investors)
     received = sum(investor.received for investor in outcome.investors)
     table = _table(
-        "Who paid and who got what", ("", "paid", "got", "a share", "of it back", "still owed")
+        "Who paid and who got what",
+        ("", "paid", "got", "per share", "paid back", "IRR", "still owed"),
     )
     table.add_row(
         f"holders of {plan.shares:,} shares",
@@ -99,6 +105,7 @@ def _people(outcome: LifeOutcome) -> Table:
         _short(received),
         dollars(outcome.per_share(received)),
         f"{outcome.paid_back_bps // 100} %",
+        _rate(holders_irr_bps(outcome)),
         "",
     )
     for number, lender in enumerate(outcome.lenders, 1):
@@ -107,11 +114,12 @@ def _people(outcome: LifeOutcome) -> Table:
         name = "lender" if len(outcome.lenders) == 1 else f"lender {number}"
         owed = _short(lender.still_owed)
         share = f"{lender.received * 100 // lender.lent} %"
-        table.add_row(name, _short(lender.lent), _short(lender.received), "", share, owed)
+        irr = _rate(lender_irr_bps(outcome, number - 1))
+        table.add_row(name, _short(lender.lent), _short(lender.received), "", share, irr, owed)
     if outcome.ending is LifeEnding.NOT_DELIVERED:
         table.add_row("supplier", "", _short(outcome.supplier))
         return table
-    table.add_row("operator (power, running costs)", "", _short(outcome.operator))
+    table.add_row("operator (running costs)", "", _short(outcome.operator))
     if outcome.reserve:
         table.add_row("reserve for replacements", "", _short(outcome.reserve))
     return table
@@ -124,7 +132,7 @@ def _years(outcome: LifeOutcome) -> Table:
         "operator",
         "lenders",
         "holders",
-        "a share",
+        "per share",
         "debt left",
         "coverage",
     )
@@ -167,6 +175,8 @@ def notes(outcome: LifeOutcome) -> Iterator[str]:
             " other money went back to the subscribers."
         )
         return
+    if value := holders_value_usd6(outcome):
+        yield f"The IRR counts the shares at {_short(value)}, the lower of cost and book value."
     lowest = outcome.lowest_coverage_bps
     if lowest is not None:
         when = next(month.number for month in months if month.coverage_bps == lowest)
@@ -262,6 +272,10 @@ def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str
         **asdict(outcome),
         "reserves": [asdict(reserve) for reserve in reserves],
         "paidBack": ratio(outcome.paid_back_bps),
+        "holders_irr_bps": holders_irr_bps(outcome),
+        "lenders_irr_bps": [
+            lender_irr_bps(outcome, index) for index in range(len(outcome.lenders))
+        ],
     }
     del document["seconds"]
     converted = _converted(document)

@@ -1,0 +1,73 @@
+"""Computes the annual return of a scenario's holders and lenders from its monthly results.
+
+Times count from payday 0, when the GPUs are accepted and the loans are drawn. If the GPUs are not
+sold, the holdings are valued at the end as `rackstream cluster returns` values them.
+"""
+
+from __future__ import annotations
+
+from rackstream.dev.scenario.offered_cluster import DELIVERY_DAYS, LATEST_DAYS, OPEN_DAYS
+from rackstream.dev.scenario.outcome import LifeOutcome
+from rackstream.dev.scenario.plan import DAY, LIFE_SECONDS, MONTH_SECONDS, TEST_DAYS, LifeEnding
+from rackstream.domain.revenue.debt_service import hardware_value_down
+from rackstream.domain.revenue.rate_of_return import CashFlow, irr_bps
+
+_CLOSES_AT = -(DELIVERY_DAYS + TEST_DAYS) * DAY
+_SUBSCRIBED_AT = _CLOSES_AT - (OPEN_DAYS - 1) * DAY
+
+
+def holders_irr_bps(outcome: LifeOutcome) -> int | None:
+    paid = sum(investor.paid for investor in outcome.investors)
+    received = sum(investor.received for investor in outcome.investors)
+    monthly = [CashFlow(month.number * MONTH_SECONDS, month.holders) for month in outcome.months]
+    rest = received - sum(flow.usd6 for flow in monthly) + holders_value_usd6(outcome)
+    return irr_bps([CashFlow(_SUBSCRIBED_AT, -paid), *monthly, CashFlow(_end(outcome), rest)])
+
+
+def holders_value_usd6(outcome: LifeOutcome) -> int:
+    """The lower of the shares' cost and their book value, or 0 if the cluster has ended."""
+    if outcome.ending is not LifeEnding.RUNNING:
+        return 0
+    debt = sum(lender.still_owed for lender in outcome.lenders)
+    book = max(_hardware_usd6(outcome) + outcome.reserve - debt, 0)
+    return min(book, sum(investor.paid for investor in outcome.investors))
+
+
+def lender_irr_bps(outcome: LifeOutcome, index: int) -> int | None:
+    lender = outcome.lenders[index]
+    lent_at = 0
+    payments = [
+        CashFlow(month.number * MONTH_SECONDS, month.lenders[index]) for month in outcome.months
+    ]
+    if refinancing := outcome.plan.refinancing:
+        refinanced_at = refinancing.month * MONTH_SECONDS
+        if index == 0:
+            payments.append(CashFlow(refinanced_at, outcome.refinanced))
+        elif index == 1:
+            lent_at = refinanced_at
+    rest = lender.received - sum(flow.usd6 for flow in payments) + _loan_value_usd6(outcome, index)
+    flows = [CashFlow(lent_at, -lender.lent), *payments, CashFlow(_end(outcome), max(rest, 0))]
+    return irr_bps([flow for flow in flows if flow.time >= lent_at])
+
+
+def _loan_value_usd6(outcome: LifeOutcome, index: int) -> int:
+    if outcome.ending is not LifeEnding.RUNNING:
+        return 0
+    owed = outcome.lenders[index].still_owed
+    if not outcome.months[-1].is_default:
+        return owed
+    senior = sum(lender.still_owed for lender in outcome.lenders[:index])
+    return min(owed, max(_hardware_usd6(outcome) - senior, 0))
+
+
+def _hardware_usd6(outcome: LifeOutcome) -> int:
+    age = _end(outcome) + TEST_DAYS * DAY
+    return hardware_value_down(
+        outcome.plan.price_usd6, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
+    )
+
+
+def _end(outcome: LifeOutcome) -> int:
+    if outcome.ending is LifeEnding.NOT_DELIVERED:
+        return _CLOSES_AT + LATEST_DAYS * DAY
+    return outcome.months[-1].number * MONTH_SECONDS

@@ -1,0 +1,1 @@
+"""The return that each holder and lender of a cluster has earned."""

@@ -1,0 +1,142 @@
+"""Lists a holder's cash flows in one cluster: trades, daily income, and the proceeds of a sale."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+
+from rackstream.chain.contracts import (
+    ZERO_ADDRESS,
+    CapitalProceeds,
+    ClusterShare,
+    DecodedEvent,
+    totals,
+)
+from rackstream.chain.contracts.totals import MissingEvents
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.views import Block
+from rackstream.domain.revenue.rate_of_return import CashFlow
+from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
+from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger, Source
+from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
+from rackstream.features.portfolios.positions import held_units
+from rackstream.features.portfolios.returns.investment import Ledger
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import Address, ClusterId
+
+
+class HolderFlows:
+    """Follows the events of one cluster's share. Raises Unavailable or ChainError."""
+
+    def __init__(self, accounts: AccountReader, cluster_id: ClusterId, share: ClusterShare) -> None:
+        platform = accounts.platform
+        self._platform = platform
+        self._accounts = accounts
+        self._cluster_id = cluster_id
+        self._share = share
+        self._events = FollowedEvents(
+            share, sorted(LEDGER_EVENTS), platform.block_of("ClusterRegistry")
+        )
+        self._proceeds = FollowedEvents.of(totals.proceeds(platform, cluster_id))
+
+    async def share_ledger(self, block: Block) -> ShareLedger:
+        ledger = ShareLedger(self._platform, self._cluster_id, self._share, block)
+        ledger.events = await self._events.until(block.number)
+        return ledger
+
+    async def ledger(
+        self, shares: ShareLedger, account: AccountReading, wallets: HolderWallets
+    ) -> Ledger | None:
+        """Return None if the account has never held or subscribed to these shares."""
+        block = account.block
+        family = wallets.family
+        moves = [event for event in shares.events if _crosses(event, family)]
+        entries = [
+            entry
+            for wallet in sorted(wallets.own)
+            for entry in await self._accounts.entries(block, wallet)
+            if entry.cluster_id == self._cluster_id and entry.kind is not EntryKind.LOAN
+        ]
+        if not moves and all(entry.kind is EntryKind.SUPPORT for entry in entries):
+            return None
+        flows = [CashFlow(entry.time, entry.usd6) for entry in entries]
+        for row in account.subscriptions:
+            if row.reading.cluster_id == self._cluster_id:
+                flows.append(CashFlow(block.time, row.reading.refundable_usd6))
+        if moves:
+            flows += await self._income(
+                shares, wallets, await self._events.time_of(moves[0]), block
+            )
+            flows += await self._sale_proceeds(family, block)
+        unpriced = list(_unpriced_units(moves, entries, family))
+        is_paid_out = bool(account.proceeds_usd6.get(self._cluster_id))
+        return Ledger(
+            flows=sorted(flow for flow in flows if flow.usd6),
+            has_transfers_in=any(units > 0 for units in unpriced),
+            has_transfers_out=any(units < 0 for units in unpriced),
+            is_open=held_units(account)[self._cluster_id] > 0 and not is_paid_out,
+        )
+
+    async def _income(
+        self, shares: ShareLedger, wallets: HolderWallets, since: int, block: Block
+    ) -> list[CashFlow]:
+        """List each day's income in UTC. It streams by the second, so it is dated at midday."""
+        midnight = since - since % SECONDS_A_DAY + SECONDS_A_DAY
+        bounds = [since, *range(midnight, block.time, SECONDS_A_DAY), block.time]
+        try:
+            earned = await shares.earned(wallets, bounds)
+        except MissingEvents:
+            # The next call would find the same gap among the cached events.
+            await self._events.read_again()
+            raise
+        sums = map(sum, zip(earned[Source.SHARES], earned[Source.COLLATERAL], strict=True))
+        return [
+            CashFlow((start + end) // 2, after - before)
+            for (start, before), (end, after) in pairwise(zip(bounds, sums, strict=True))
+        ]
+
+    async def _sale_proceeds(self, family: set[Address], block: Block) -> list[CashFlow]:
+        """Spread the holder's proceeds, claimed or not, over the deposits that they came from."""
+        deposits = await self._proceeds.until(block.number)
+        if not deposits:
+            return []
+        capital = self._platform.get(CapitalProceeds)
+        own_usd6 = 0
+        for wallet in family:
+            for figure in ("capitalPaidUsd6", "claimableCapitalUsd6"):
+                own_usd6 += await capital.read(figure, self._cluster_id, wallet, block=block.number)
+        flows = []
+        before = 0
+        for deposit in deposits:
+            after = own_usd6 * deposit.fields["totalUsd6"] // deposits[-1].fields["totalUsd6"]
+            flows.append(CashFlow(await self._proceeds.time_of(deposit), after - before))
+            before = after
+        return flows
+
+
+def _crosses(event: DecodedEvent, family: set[Address]) -> bool:
+    """Whether an event moves shares between the holder's wallets and those of others."""
+    fields = event.fields
+    return event.name == "Transfer" and (fields["from"] in family) != (fields["to"] in family)
+
+
+def _unpriced_units(
+    moves: Sequence[DecodedEvent], entries: Sequence[LedgerEntry], family: set[Address]
+) -> Iterator[int]:
+    """Yield the shares that each transaction moved in (positive) or out without a payment."""
+    has_subscribed = any(entry.kind is EntryKind.SUBSCRIPTION for entry in entries)
+    units = Counter[bytes]()
+    for move in moves:
+        fields = move.fields
+        is_allotment = has_subscribed and fields["from"] == ZERO_ADDRESS
+        is_burn = fields["to"] == ZERO_ADDRESS
+        if not (is_allotment or is_burn):
+            units[move.log.tx_hash] += (
+                fields["value"] if fields["to"] in family else -fields["value"]
+            )
+    for entry in entries:
+        if entry.kind in (EntryKind.PURCHASE, EntryKind.SALE):
+            units[entry.tx_hash] -= entry.units
+    yield from units.values()

@@ -1,0 +1,176 @@
+"""Reads the returns of a cluster's investors, or of one account in all its clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.chain.views import Block
+from rackstream.errors import InvalidInput
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.loans.reader.loans import LoanReader
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.earnings import ShareLedger
+from rackstream.features.portfolios.positions import Position, PositionKind
+from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.holders import HolderFlows
+from rackstream.features.portfolios.returns.investment import Investment, InvestorRole, Ledger
+from rackstream.features.portfolios.returns.lenders import LenderFlows
+from rackstream.kit.caches import Turns
+from rackstream.types import Address, ClusterId
+
+MAX_INVESTORS: Final = 1_000
+"""Each investor has a cash flow per day. Above this number, one owner is read at a time."""
+
+_KINDS: Final = {
+    InvestorRole.HOLDER: (PositionKind.SHARES, PositionKind.SUBSCRIPTION),
+    InvestorRole.LENDER: (PositionKind.LOAN,),
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Books:
+    """A cluster's events up to one block. `loans` has everybody who ever held each loan."""
+
+    cluster_id: ClusterId
+    shares: ShareLedger
+    holders: HolderFlows
+    loans: dict[LenderFlows, list[Address]]
+
+
+class ReturnReader:
+    """Keeps the events that it has read. Its methods raise the errors of `AccountReader`."""
+
+    def __init__(self, portfolios: PortfolioReader) -> None:
+        self._portfolios = portfolios
+        self._accounts = portfolios.accounts
+        self._platform = portfolios.platform
+        self._loans = LoanReader(portfolios.platform)
+        self._holders: dict[Address, HolderFlows] = {}
+        self._lenders: dict[Address, LenderFlows] = {}
+        self._turns = Turns(at_a_time=2)
+
+    async def of_cluster(
+        self,
+        reading: BlockReader,
+        cluster_id: int,
+        owner: Address | None = None,
+        *,
+        limit: int = MAX_INVESTORS,
+    ) -> list[Investment]:
+        """List past and present holders, then lenders, in the order of their first investment.
+
+        Raises UnknownCluster, NotFound if `owner` was lost and replaced, or InvalidInput if the
+        cluster has more than `limit` investors.
+        """
+        async with self._turns.take():
+            books = await self._books(reading, reading.known(cluster_id))
+            if books is None:
+                return []
+            owners = [owner] if owner else await self._investors(books, reading.block)
+            if len(owners) > limit:
+                raise InvalidInput(
+                    f"cluster {cluster_id} has {len(owners):,} investors, and the limit is"
+                    f" {limit:,}: ask for one owner at a time",
+                    value=len(owners),
+                    limit=limit,
+                )
+            found = []
+            for investor in owners:
+                account = await self._accounts.read(reading, investor)
+                positions = await self._portfolios.positions(reading, account)
+                found += await self._investments(books, account, positions)
+        return sorted(found, key=lambda investment: investment.role is InvestorRole.LENDER)
+
+    async def of_account(
+        self, reading: BlockReader, account: AccountReading, positions: Sequence[Position]
+    ) -> list[Investment]:
+        """List an account's shares and loans to clusters. A replaced wallet has none."""
+        found = []
+        for cluster_id in sorted({position.cluster_id for position in positions}):
+            books = await self._books(reading, cluster_id)
+            if books and account.owner not in _replacements(books.shares):
+                found += await self._investments(books, account, positions)
+        return found
+
+    async def _books(self, reading: BlockReader, cluster_id: ClusterId) -> _Books | None:
+        block = reading.block
+        address = (await reading.cluster(cluster_id)).registered.share
+        if address is None:
+            return None
+        share = ClusterShare(self._platform.client, address)
+        holders = self._holders.setdefault(address, HolderFlows(self._accounts, cluster_id, share))
+        loans = {}
+        for facility in await self._loans.facilities(cluster_id, block.number):
+            loan = self._lenders.setdefault(
+                facility.address, LenderFlows(self._platform, cluster_id, facility)
+            )
+            loans[loan] = await loan.lenders(block)
+        return _Books(
+            cluster_id=cluster_id,
+            shares=await holders.share_ledger(block),
+            holders=holders,
+            loans=loans,
+        )
+
+    async def _investors(self, books: _Books, block: Block) -> list[Address]:
+        """Loan wallets and lost wallets are left out, because they count for their owners."""
+        offerings = self._accounts.notices.offerings
+        wallets = []
+        if await offerings.at(block, books.cluster_id):
+            wallets += await offerings.reader.subscribers(books.cluster_id, block.number)
+        transfers = (event.fields for event in books.shares.events if event.name == "Transfer")
+        wallets += [transfer["to"] for transfer in transfers if transfer["value"]]
+        wallets += [lender for lenders in books.loans.values() for lender in lenders]
+        replacements = _replacements(books.shares)
+        wallets += replacements.values()
+        share_loans = (await self._accounts.share_loans.book(block)).loans.values()
+        left_out = {ZERO_ADDRESS, *replacements, *(loan.wallet for loan in share_loans)}
+        return [wallet for wallet in dict.fromkeys(wallets) if wallet not in left_out]
+
+    async def _investments(
+        self, books: _Books, account: AccountReading, positions: Sequence[Position]
+    ) -> list[Investment]:
+        wallets = await books.shares.wallets_of(account.owner)
+        lent = [
+            await loan.ledger(wallets.own, account.block)
+            for loan, lenders in books.loans.items()
+            if not wallets.own.isdisjoint(lenders)
+        ]
+        ledgers = {
+            InvestorRole.HOLDER: await books.holders.ledger(books.shares, account, wallets),
+            InvestorRole.LENDER: _merged(lent) if lent else None,
+        }
+        own = [position for position in positions if position.cluster_id == books.cluster_id]
+        found = []
+        for role, ledger in ledgers.items():
+            if ledger is None:
+                continue
+            position = next((position for position in own if position.kind in _KINDS[role]), None)
+            investment = Investment(
+                owner=account.owner,
+                cluster_id=books.cluster_id,
+                role=role,
+                ledger=ledger,
+                value_usd6=position.book_usd6 if position else 0,
+                value_basis="book value",
+                valued_at=account.block.time,
+            )
+            found.append(investment)
+        return found
+
+
+def _replacements(shares: ShareLedger) -> dict[Address, Address]:
+    recoveries = (event.fields for event in shares.events if event.name == "HolderRecovered")
+    return {recovery["lost"]: recovery["replacement"] for recovery in recoveries}
+
+
+def _merged(ledgers: Sequence[Ledger]) -> Ledger:
+    return Ledger(
+        flows=sorted(flow for ledger in ledgers for flow in ledger.flows),
+        has_transfers_in=any(ledger.has_transfers_in for ledger in ledgers),
+        has_transfers_out=any(ledger.has_transfers_out for ledger in ledgers),
+        is_open=any(ledger.is_open for ledger in ledgers),
+    )

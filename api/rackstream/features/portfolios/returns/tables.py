@@ -1,0 +1,37 @@
+"""Prints a cluster's returns."""
+
+from __future__ import annotations
+
+from rich.console import RenderableType
+
+from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
+from rackstream.formatting import dollars, nearest_cent, short, utc, yearly
+from rackstream.kit.cli.accounts import alias_of
+from rackstream.kit.cli.tables import numbers, table_of
+
+
+def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
+    if not found.rows:
+        return [f"No investment in cluster {found.cluster_id} was found."]
+    title = f"Returns in cluster {found.cluster_id}, as of {utc(found.block.time)}"
+    table = table_of(title, "owner", "role")
+    numbers(table, "invested", "received", "value", "annual return")
+    table.add_column("valued at")
+    names_by_note: dict[str, list[str]] = {}
+    for row in found.rows:
+        name = alias_of(row.owner) or short(row.owner)
+        amounts = (row.invested_usd6, row.received_usd6, row.value_usd6)
+        table.add_row(
+            name,
+            row.role,
+            *("–" if usd6 is None else dollars(nearest_cent(usd6)) for usd6 in amounts),
+            "–" if row.irr_bps is None else yearly(row.irr_bps),
+            row.value_basis,
+        )
+        if row.note:
+            names_by_note.setdefault(row.note, []).append(name)
+    return [
+        table,
+        "The annual return is the IRR. Income counts when it was earned, whether claimed or not.",
+        *(f"{', '.join(names)}: {note}" for note, names in names_by_note.items()),
+    ]

@@ -1,0 +1,208 @@
+"""Sells a cluster on a local chain, through the real contracts.
+
+1. The holders vote for the sale. If the price does not cover the debt, a lender enforces a default.
+2. The buyer's bid wins the auction, which pays the lenders, the operator and the holders.
+3. The last hour is reported, the reserve is distributed, and the income finishes streaming.
+
+A cluster without an offering has no auction: its issuer retires it, and the buyer pays the holders.
+Each stage reads the chain first, so the same call continues after an interruption.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import partial
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.contracts import ZERO_ADDRESS, CapitalProceeds
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import EARNED_SCALE, ProceedsKind
+from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
+from rackstream.errors import Conflict, Malformed
+from rackstream.features.auctions import plans as auctions
+from rackstream.features.auctions.reader import AuctionReader, Sale, read_sale
+from rackstream.features.clusters.plans import retire
+from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
+from rackstream.features.loans.contract import Facility
+from rackstream.features.loans.plans import consents
+from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.loans.reader.vehicles import PriceDivision
+from rackstream.features.offerings.contract import Office, offered_by
+from rackstream.features.platform.reader import members_of
+from rackstream.features.shortcuts.business_days import distribution
+from rackstream.features.shortcuts.fast_forward import FastForward, require_fast_forward
+from rackstream.features.shortcuts.repeated_days import RepeatedDays
+from rackstream.features.shortcuts.role_play import RolePlay, StandIn
+from rackstream.features.shortcuts.sale_route import ByDefault, ByVote, choose_route, too_low
+from rackstream.features.votes import plans as votes
+from rackstream.features.votes.reader import read_votes
+from rackstream.formatting import price
+from rackstream.types import Address
+
+_BUYER: Final = StandIn.BUYER.address
+_TERMS_OF_SALE: Final = hashlib.sha256(b"terms of sale").digest()
+_MAX_PRICE_USD6: Final = 10**17
+
+
+class SoldBy(StrEnum):
+    VOTE = "vote"
+    DEFAULT = "default"
+    ISSUER = "issuer"
+
+
+@dataclass(frozen=True, kw_only=True)
+class CompletedSale:
+    """`start` and `end` are Unix times. `is_idle` means that there was no day to repeat."""
+
+    sold_by: SoldBy
+    division: PriceDivision
+    reserve_usd6: int
+    unpaid_debt_usd6: int
+    start: int
+    end: int
+    is_idle: bool
+
+
+async def sell(
+    platform: Platform, cluster_id: int, price_usd6: int, say: Callable[[str], None]
+) -> CompletedSale:
+    """Raises InvalidInput or Conflict before anything is sent, if this sale cannot succeed."""
+    await require_fast_forward(platform, "play the parties of a sale")
+    if not (await platform.cluster(cluster_id)).first_epoch:
+        raise Conflict(f"cluster {cluster_id} has never been live", value=cluster_id)
+    if price_usd6 > _MAX_PRICE_USD6:
+        raise Malformed("dollars", price(price_usd6), f"at most {price(_MAX_PRICE_USD6)}")
+    seller = _Seller(
+        platform=platform,
+        parties=await RolePlay.start(platform),
+        days=await RepeatedDays.read(platform, say),
+        cluster_id=cluster_id,
+        price_usd6=price_usd6,
+    )
+    start = await platform.now()
+    vehicle = await offered_by(platform, cluster_id)
+    sold_by, division = await (seller.auction() if vehicle else seller.sell_directly())
+    reserve_usd6 = await seller.wind_down()
+    return CompletedSale(
+        sold_by=sold_by,
+        division=division,
+        reserve_usd6=reserve_usd6,
+        unpaid_debt_usd6=(await vehicle.financing()).debt_usd6 if vehicle else 0,
+        start=start,
+        end=await platform.now(),
+        is_idle=cluster_id not in seller.days.days,
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Seller:
+    platform: Platform
+    parties: RolePlay
+    days: RepeatedDays
+    cluster_id: int
+    price_usd6: int
+
+    async def sell_directly(self) -> tuple[SoldBy, PriceDivision]:
+        platform = self.platform
+        proceeds = await platform.get(CapitalProceeds).read("proceeds", self.cluster_id)
+        if proceeds.receivedUsd6:
+            self._require_same_price(proceeds.receivedUsd6)
+        issuer = await platform.registry.read("issuerOf", self.cluster_id)
+        await self.parties.act(issuer, retire, self.cluster_id)
+        if self.price_usd6 and not proceeds.receivedUsd6:
+            await self.parties.top_up(_BUYER, self.price_usd6)
+            deposit = partial(
+                plan_proceeds_deposit, kind=ProceedsKind.SALE, reference=_TERMS_OF_SALE
+            )
+            await self.parties.act(_BUYER, deposit, self.cluster_id, self.price_usd6)
+        return SoldBy.ISSUER, PriceDivision(0, 0, self.price_usd6)
+
+    async def auction(self) -> tuple[SoldBy, PriceDivision]:
+        sale, _ = await read_sale(self.platform, self.cluster_id)
+        if not sale.is_sold:
+            if sale.lot is None:
+                await self._open_auction(sale)
+            await self._win_auction()
+        sale, block = await read_sale(self.platform, self.cluster_id)
+        if not sale.is_sold or sale.division is None:
+            raise Conflict(
+                "the auction has ended without a sale, and the default may be cured. Call this"
+                " again to learn the lowest price now",
+                value=self.cluster_id,
+            )
+        self._require_same_price(sale.bids[0].amount_usd6)
+        *_, opening = await AuctionReader(self.platform).openings(sale.auction, block)
+        is_enforced = opening.fields["facility"] != ZERO_ADDRESS
+        return SoldBy.DEFAULT if is_enforced else SoldBy.VOTE, sale.division
+
+    def _require_same_price(self, paid_usd6: int) -> None:
+        if paid_usd6 != self.price_usd6:
+            message = f"cluster {self.cluster_id} was already sold, for {price(paid_usd6)}"
+            raise Conflict(message, value=self.price_usd6, limit=paid_usd6)
+
+    async def _open_auction(self, sale: Sale) -> None:
+        day = self.days.days.get(self.cluster_id)
+        route = await choose_route(self.platform, sale, self.price_usd6, day)
+        if isinstance(route, ByDefault):
+            await self.days.wait_until(route.at)
+            await self.parties.act(route.agent, auctions.enforce, self.cluster_id, route.rank, 0)
+            return
+        vehicle = sale.vehicle
+        terms = _BUYER, self.price_usd6, int(ProceedsKind.SALE), _TERMS_OF_SALE
+        call = VehicleCall.to(vehicle, "windUp", *terms)
+        sponsor = await vehicle.sponsor()
+        if not (await vehicle.consent_of(call.target, call.data, Office.HOLDERS)).agreed:
+            await self._hold_vote(route, sponsor, call)
+        trustees = await members_of(self.platform, roles.over(roles.TRUSTEE, self.cluster_id))
+        for party in (sponsor, *trustees[:1]):
+            await self.parties.act(party, consents.agree, self.cluster_id, call)
+        await self.parties.top_up(_BUYER, self.price_usd6)
+        await self.parties.act(_BUYER, consents.execute, self.cluster_id, call.id.hex())
+
+    async def _hold_vote(self, route: ByVote, sponsor: Address, call: VehicleCall) -> None:
+        act = self.parties.act
+        cluster_id = self.cluster_id
+        for voter in route.voters:
+            await act(voter, votes.delegate, cluster_id, voter)
+        text = f"Sell the cluster for {price(self.price_usd6)}"
+        await act(sponsor, votes.propose, cluster_id, [votes.HoldersAnswer(call)], text)
+        found, _ = await read_votes(self.platform, cluster_id)
+        governor = found.seat.governor
+        proposal = next(known for known in found.proposals if call.data in known.calldatas[0])
+        await self.days.wait_until(proposal.snapshot_at + 1)
+        for voter in route.voters:
+            if not await governor.read("hasVoted", proposal.id, voter):
+                await act(voter, votes.cast, cluster_id, proposal.hex_id, "for")
+        await self.days.wait_until(await governor.read("proposalDeadline", proposal.id) + 1)
+        await act(sponsor, votes.execute, cluster_id, proposal.hex_id)
+
+    async def _win_auction(self) -> None:
+        sale, _ = await read_sale(self.platform, self.cluster_id)
+        if sale.bids[0].amount_usd6 != self.price_usd6 or sale.is_below_floor:
+            if self.price_usd6 < sale.min_bid_usd6:
+                raise too_low(self.price_usd6, sale.min_bid_usd6, "an auction is already running")
+            await self.parties.top_up(_BUYER, self.price_usd6)
+            await self.parties.act(_BUYER, auctions.bid, self.cluster_id, self.price_usd6)
+        if lot := await sale.auction.lot():
+            await self.days.wait_until(lot.ends_at)
+        await self.parties.act(_BUYER, auctions.close, self.cluster_id)
+
+    async def wind_down(self) -> int:
+        """Pay out everything that the retired cluster still holds. Returns its reserve."""
+        platform = self.platform
+        cluster_id = self.cluster_id
+        before = await platform.waterfall.state(cluster_id)
+        _, last_epoch = await platform.registry.epoch_range(cluster_id)
+        forward = await FastForward.start(platform, self.days.say)
+        await forward.idle_until_final(cluster_id, last_epoch)
+        tranches = await platform.waterfall.tranches(cluster_id)
+        loans = [Facility(platform.client, tranche.address) for tranche in tranches]
+        await self.parties.send(_BUYER, *distribution(platform, cluster_id, loans))
+        share = await platform.share(cluster_id)
+        if (await share.stream_state()).unstreamed >= EARNED_SCALE:
+            await self.days.wait_until(await platform.now() + STREAM_SECONDS + BOUNDARY_SECONDS)
+        return before.reserve_assigned - before.reserve_drawn
