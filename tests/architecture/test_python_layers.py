@@ -27,8 +27,8 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "sales", "offerings",
-    "loans", "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "parties",
-    "share_loans",
+    "loans", "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "history",
+    "parties", "share_loans",
     "portfolios", "power", "shortcuts",
 )  # fmt: skip
 """A feature imports only those before it."""

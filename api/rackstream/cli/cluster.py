@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import rackstream.cli.cluster_revenue
+import rackstream.features.history.commands
 import rackstream.features.income.commands
 import rackstream.features.outlooks.cluster_commands
 import rackstream.features.outlooks.commands

@@ -234,6 +234,10 @@ class InvestorConsole(VerbConsole):
     ) -> object:
         return self._reading().uptime(cluster_id, epochs, days=days)
 
+    @declare_verb("history(1)")
+    def history(self, cluster_id: ClusterName) -> object:
+        return self._reading().history(cluster_id)
+
     @declare_verb("sales(1)")
     def sales(self, cluster_id: ClusterName, days: int = DAYS_SHOWN, **options: Any) -> object:
         return self._reading().sales(cluster_id, days, **options)

@@ -284,10 +284,16 @@ class IndexQueries:
         Days without income are omitted. If the account replaced a lost wallet, that wallet's income
         is included. Blocks after `until` (default: the last indexed block) are ignored.
         """
+        async with self.together() as queries:
+            position = until or await queries.position()
+            return await queries.account_periods(account, _days(position, days, last), position)
+
+    async def account_periods(
+        self, account: Address, calendar: Sequence[date], until: IndexedBlock
+    ) -> list[AccountDay]:
+        """Like `account_days`, for the periods between consecutive dates, such as months."""
+        seconds = [min(_begin(day), until.time) for day in calendar]
         async with self._snapshot() as index:
-            position = until or await _position(index)
-            calendar = _days(position, days, last)
-            seconds = [min(_begin(day), position.time) for day in calendar]
             states = await index.accounts_at(account, seconds)
         totals: dict[tuple[ClusterId, bool], list[int]] = {}
         for row in states:
@@ -301,8 +307,8 @@ class IndexQueries:
             own = _differences(totals.get((cluster_id, True), nothing))
             assigned = _differences(totals.get((cluster_id, False), nothing))
             found += [
-                AccountDay(*fields)
-                for fields in zip(calendar, [cluster_id] * days, own, assigned, strict=False)
+                AccountDay(day, cluster_id, own_usd6, assigned_usd6)
+                for day, own_usd6, assigned_usd6 in zip(calendar, own, assigned, strict=False)
             ]
         return sorted(
             (entry for entry in found if entry.shares_usd6 or entry.assigned_usd6),

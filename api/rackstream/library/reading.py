@@ -7,6 +7,7 @@ from datetime import tzinfo
 from typing import Concatenate, ParamSpec
 
 from rackstream.features.auctions import commands as auctions
+from rackstream.features.history.commands import show_history
 from rackstream.features.income import commands as income
 from rackstream.features.leases import commands as leases
 from rackstream.features.loans.commands import loans
@@ -54,6 +55,11 @@ class ReadingVerbs:
     def cluster(self, cluster_id: ClusterName) -> results.ClusterDetails:
         """Read a cluster's specification, its payers, and where its income went."""
         return results.ClusterDetails.read(self._read(clusters.view_cluster, cluster_id))
+
+    @keywords()
+    def history(self, cluster_id: ClusterName) -> results.History:
+        """Read a cluster's income, availability, rent and debt by month, and its outages."""
+        return results.History.read(self._read(show_history, cluster_id))
 
     @keywords()
     def parties(self, cluster_id: ClusterName) -> Rows[results.Party]:

@@ -17,12 +17,13 @@ from rich.text import Text
 
 from rackstream.features.auctions.schemas import AuctionAnswer
 from rackstream.features.clusters.schemas import ClusterAnswer, ListedCluster
+from rackstream.features.history.schemas import HistoryFields, MonthFields
 from rackstream.features.income.schemas import PortfolioAnswer, WaterfallAnswer
 from rackstream.features.leases.schemas import ListedLease, ListedLeaseOffer
 from rackstream.features.loans.schemas import ListedLoan, LoansAnswer
 from rackstream.features.notices.schemas import ListedNotice, ListedProtection
 from rackstream.features.offerings.schemas import ListedOffering, OfferingAnswer
-from rackstream.features.outlooks.schemas import OutlookAnswer, PayersAnswer
+from rackstream.features.outlooks.schemas import DeliveryAnswer, OutlookAnswer, PayersAnswer
 from rackstream.features.parties.schemas import ListedParty
 from rackstream.features.portfolios.schemas import (
     ListedEntry,
@@ -179,6 +180,7 @@ class ClusterDetails(Result, Cluster, ClusterAnswer):
 
     waterfall: WaterfallAnswer
     payers: PayersAnswer
+    forecast: DeliveryAnswer | None = None
 
 
 class ShareOffer(Row, ListedShareOffer):
@@ -256,6 +258,18 @@ class Sales(Result, SalesTotals):
     """A cluster's sales by day and model, oldest first. `pandas.DataFrame(sales.rows)` works."""
 
     rows: list[Sale]
+
+
+class Month(MonthFields):
+    """The calendar month that begins at `start`."""
+
+    start: datetime
+
+
+class History(Result, HistoryFields):
+    """A cluster's months, oldest first. `pandas.DataFrame(history.rows)` works."""
+
+    rows: list[Month]
 
 
 class Portfolio(Result, PortfolioAnswer):

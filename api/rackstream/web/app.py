@@ -33,6 +33,8 @@ from rackstream.features.auctions.routes import routes as auctions_routes
 from rackstream.features.clusters.documents import DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.routes import routes as clusters_routes
+from rackstream.features.history.reader import HistoryReader
+from rackstream.features.history.routes import routes as history_routes
 from rackstream.features.income.routes import routes as income_routes
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.routes import routes as leases_routes
@@ -107,6 +109,7 @@ ROUTES: Final = (
     trades_routes,
     leases_routes,
     outlooks_routes,
+    history_routes,
     parties_routes,
     share_loans_routes,
     portfolios_routes,
@@ -176,6 +179,7 @@ def create_app(
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts = portfolios.accounts
     notices = portfolios.accounts.notices
+    outlooks = OutlookReader(notices, accounts.trades, accounts.leases)
     gateway = GatewayReader(settings.gateway_url)
     parties = PartyReader(
         platform, chain=reader, shared=notices, directory=directory, cache_seconds=cache_seconds
@@ -206,7 +210,7 @@ def create_app(
             Overviews(cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
             *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
-            *(notices.payers, OutlookReader(notices, accounts.trades, accounts.leases)),
+            *(notices.payers, outlooks, HistoryReader(outlooks, portfolios.books)),
             ReturnReader(portfolios),
             NoticePolls(reader, accounts, portfolios.notices),
             RateFiles(settings.rates),

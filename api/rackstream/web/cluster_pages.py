@@ -14,6 +14,8 @@ from starlette.exceptions import HTTPException
 from rackstream.features.clusters.documents import Document, DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader, ClusterReading
 from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.history.page import HistorySection, Span
+from rackstream.features.history.reader import HistoryReader
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
@@ -26,6 +28,7 @@ from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
+from rackstream.types import EPOCH_SECONDS
 from rackstream.web.cards import read_cards
 from rackstream.web.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.history import cluster_history
@@ -33,12 +36,16 @@ from rackstream.web.machine_hours import HOURS, ZOOMS
 
 OFFERINGS_A_PAGE: Final = 50
 
+_MIN_RECORD_HOURS: Final = 7 * 24
+
 routes: Final = Routes(Path(__file__).parent)
 
 
 @routes.page("/cluster/{cluster_id}")
-async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
-    """Show a cluster, with charts of the last `hours`."""
+async def get_cluster(
+    request: Request, cluster_id: str, hours: str = "", span: str = ""
+) -> Response:
+    """Show a cluster, with charts of the last `hours`, and its track record over `span`."""
     zoom = next((span for span in ZOOMS if str(span) == hours), HOURS)
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
@@ -56,6 +63,10 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     results, sales = await asyncio.gather(parts, site.get(SalesCache).find(reading, number))
     priced, offering, notices, protections, section, history = results
     found = priced.cluster.reading
+    measured_hours = found.reports.meters.epoch - found.registered.first_epoch
+    has_record = measured_hours >= _MIN_RECORD_HOURS
+    record = await site.get(HistoryReader).find(reading, number) if has_record else None
+    shown_span = Span.chosen(span, measured_hours * EPOCH_SECONDS)
     reporters = site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
     return site.page(
@@ -75,6 +86,9 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),
         max_mapped_gpus=reporters and MAX_GPUS,
+        has_record=has_record,
+        record=HistorySection(record, shown_span) if record and record.months else None,
+        trend_bps=record and record.rent_trend_bps,
         history=history,
         index_block=None if history is None else history.block,
         zoom=zoom,

@@ -5,23 +5,28 @@ If there is no index, or it cannot be read, the pages leave these sections out.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import UTC, date, datetime
 from typing import Final
 
 import structlog
 
+from rackstream.domain.revenue.track_record import month_starts
 from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
-from rackstream.index.queries import ClusterDay, Collection, IncomePayment, IndexQueries, day_of
+from rackstream.features.clusters.reader.blocks import HoldingReading
+from rackstream.features.history.page import Span
+from rackstream.features.history.reader import DAYS
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.index.queries import ClusterDay, Collection, IncomePayment, IndexQueries
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import date_of
-from rackstream.types import Address, ClusterId
+from rackstream.types import EPOCH_SECONDS, Address, ClusterId
 from rackstream.web.machine_hours import HOURS, MachineHours
 
 _log = structlog.get_logger("rackstream.web")
 
-DAYS: Final = 30
 NEWEST_PAYMENTS: Final = 10
 
 
@@ -35,24 +40,32 @@ class ClusterHistory:
     days: Sequence[ClusterDay]
     has_lenders: bool
     chart: str
+    holders_chart: str
     hours: MachineHours | None
     collections: Sequence[Collection]
 
 
 @dataclass(frozen=True)
 class AccountHistory:
-    """An account's income in 10⁻⁶ dollars up to `block`. It contains the days with income (newest
-    first), a chart of the last 30 days, and the account's newest payments."""
+    """An account's income in 10⁻⁶ dollars up to `block`. `periods` has the label and the
+    income of each day or month of `span`, oldest first. `years` has all calendar years."""
 
     block: int
-    days: Sequence[tuple[date, int]]
-    chart: str
+    span: Span
+    periods: Mapping[str, int]
+    years: Mapping[int, int]
     payments: Sequence[IncomePayment]
     has_more_payments: bool
 
     @property
     def total(self) -> int:
-        return sum(amount for _, amount in self.days)
+        return sum(self.periods.values())
+
+    @property
+    def chart(self) -> str:
+        columns = [{"holders": usd6} for usd6 in self.periods.values()]
+        text = f"Your income by {self.span.unit}, as in the table."
+        return charts.bars(columns, list(self.periods), text)
 
 
 async def cluster_history(
@@ -78,40 +91,65 @@ async def cluster_history(
         days=[day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
         has_lenders=any(day.lenders_usd6 for day in days),
         chart=charts.bars(columns, _ends(days[0].day), text),
+        holders_chart=charts.bars(
+            [{"holders": day.holders_usd6} for day in days],
+            _ends(days[0].day),
+            "Income assigned to holders by day. The Income tab has the amounts.",
+        ),
         hours=MachineHours(hours) if hours else None,
         collections=collections,
     )
 
 
-async def account_history(queries: IndexQueries | None, account: Address) -> AccountHistory | None:
+async def account_history(
+    queries: IndexQueries | None,
+    account: Address,
+    holdings: Sequence[HoldingReading] = (),
+    span: str = "",
+) -> AccountHistory | None:
+    """Read an account's income since the oldest cluster of `holdings` went live."""
     if queries is None:
         return None
+    epochs = [holding.cluster.registered.first_epoch for holding in holdings]
+    # Income can arrive in the hour before the first measured one.
+    live_at = [(epoch - 1) * EPOCH_SECONDS for epoch in epochs if epoch]
     try:
         async with queries.together() as index:
             position = await index.position()
-            found = await index.account_days(account, DAYS, until=position)
+            now = position.time
+            today = now // SECONDS_A_DAY
+            midnights = [day * SECONDS_A_DAY for day in range(today - DAYS + 1, today + 2)]
+            starts = month_starts(min([now, *live_at]), now)
+            bounds = {_date(second): second for second in sorted({*starts, *midnights})}
+            found = await index.account_periods(account, list(bounds), position)
             payments = await index.payments(account, limit=NEWEST_PAYMENTS + 1)
     except (StoreUnavailable, NotStarted) as error:
         _left_out(error)
         return None
-    last = day_of(position)
-    totals = {last - timedelta(days=back): 0 for back in range(DAYS - 1, -1, -1)}
-    for row in found:
-        totals[row.day] += row.shares_usd6
-    days = [(day, amount) for day, amount in totals.items() if amount][::-1]
-    if not days and not payments:
+    earned = [(bounds[row.day], row.shares_usd6) for row in found if row.shares_usd6]
+    if not earned and not payments:
         return None
-    chart = ""
-    if days:
-        columns = [{"holders": amount} for amount in totals.values()]
-        chart = charts.bars(columns, _ends(min(totals)), "Your income by day, as in the table.")
+    first = earned[0][0] if earned else now
+    shown = Span.chosen(span, now - first)
+    shown_starts = shown.select(midnights[:-1], month_starts(first, now)[:-1])
+    periods = dict.fromkeys(map(shown.label, shown_starts), 0)
+    years = Counter[int]()
+    for start, usd6 in earned:
+        years[_date(start).year] += usd6
+        if start >= shown_starts[0]:
+            periods[shown.label(start)] += usd6
     return AccountHistory(
-        position.number,
-        days,
-        chart,
-        payments[:NEWEST_PAYMENTS],
-        len(payments) > NEWEST_PAYMENTS,
+        block=position.number,
+        span=shown,
+        periods=periods,
+        years=years,
+        payments=payments[:NEWEST_PAYMENTS],
+        has_more_payments=len(payments) > NEWEST_PAYMENTS,
     )
+
+
+def _date(second: int) -> date:
+    return datetime.fromtimestamp(second, UTC).date()
 
 
 def _left_out(error: RackstreamError) -> None:

@@ -89,19 +89,21 @@ async def get_portfolio_form(request: Request, address: str | None = None) -> Re
 
 
 @routes.page("/portfolio/{address}")
-async def get_portfolio(request: Request, address: str, currency: str = "") -> Response:
+async def get_portfolio(
+    request: Request, address: str, currency: str = "", span: str = ""
+) -> Response:
     """Show an account's notices, holdings and income."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).since(since_block(request))
     reader = site.get(PortfolioReader)
     now = site.clock.now_ms() // 1_000
-    holdings, borrowed, history, account = await asyncio.gather(
+    holdings, borrowed, account = await asyncio.gather(
         reading.holdings(owner),
         site.get(ShareLoanCache).unsettled_in_time(reading.block, owner),
-        account_history(site.find(IndexQueries), owner),
         in_time("account", reader.accounts.read(reading, owner), _PATIENCE_SECONDS),
     )
+    history = await account_history(site.find(IndexQueries), owner, holdings, span)
     portfolio = portfolio_page(owner, holdings, reading.block.time)
     rates = None
     rate_problem = None
@@ -128,8 +130,16 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
         account.due_usd6 if account else 0, (Rate(reading.block.time, Fraction()),)
     )
     ready = total([dues, *(row.ready for row in portfolio.rows)])
+    clusters = await reading.by_id(
+        [
+            *(position.cluster_id for position in positions or ()),
+            *(entry.cluster_id for entry in (account.entries if account else ())),
+            *(profile.id for profile in (valuation.holdings if valuation else ())),
+        ]
+    )
     return site.page(
         "portfolio.html",
+        names={number: ClusterPage(cluster, now).name for number, cluster in clusters.items()},
         reading=reading,
         owner=owner,
         portfolio=portfolio,

@@ -131,6 +131,14 @@ class Work:
             for usd6, gpu_seconds in zip(self.earned_usd6(billed), busy, strict=True)
         ]
 
+    def rent_trend_bps(self) -> int | None:
+        """Return the rent's annual change over the last twelve whole months."""
+        if not self._epochs:
+            return None
+        starts = month_starts(self._epochs[0] * EPOCH_SECONDS, self._end * EPOCH_SECONDS)
+        whole = [start // EPOCH_SECONDS for start in starts[1:-1]]
+        return annual_change_bps(self.rents_down(whole[-13:]))
+
     def outages(self) -> Iterator[Outage]:
         hours = zip(self._epochs, self._hours, strict=True)
         for was_down, run in groupby(hours, lambda hour: is_down(hour[1])):

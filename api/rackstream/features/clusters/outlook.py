@@ -133,6 +133,10 @@ class Outlook:
         changes = () if self.missing else self.changes_bps
         return [_case(self.deal, replace(self.assumed, rent_change_bps=bps)) for bps in changes]
 
+    @property
+    def is_all_outside(self) -> bool:
+        return 0 < self.outside_usd6 == self.assumed.rent_usd6
+
     def without_outside(self, case: Case) -> Case:
         rent_usd6 = case.assumed.rent_usd6 - self.outside_usd6
         return _case(self.deal, replace(case.assumed, rent_usd6=rent_usd6))

@@ -387,7 +387,8 @@ async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> No
     show_default=True,
     help="Number of measured hours to list.",
 )
-async def uptime(run: Run, cluster_id: int, hours: int) -> None:
+@click.option("--days", type=click.IntRange(0, 366), help="The same in days, instead of --hours.")
+async def uptime(run: Run, cluster_id: int, hours: int, days: int | None = None) -> None:
     """Show a cluster's availability, utilisation and paid time, in total and in its last hours."""
     from rackstream.chain.plan import NEXT_BLOCK
     from rackstream.features.clusters.reader.figures import cluster_page
@@ -397,6 +398,8 @@ async def uptime(run: Run, cluster_id: int, hours: int) -> None:
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
+    if days is not None:
+        hours = 24 * days
     oracle = run.platform.oracle
     page = await cluster_page(at, cluster_id)
     final = await reader.final_hours(run.platform, cluster_id, hours)

@@ -67,8 +67,8 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     from rackstream.features.notices.protections import not_noticed
     from rackstream.features.notices.reader import NoticeReader
     from rackstream.features.outlooks.reader import OutlookReader
-    from rackstream.features.outlooks.schemas import payers_answer
-    from rackstream.features.outlooks.tables import payers_table
+    from rackstream.features.outlooks.schemas import DeliveryAnswer, payers_answer
+    from rackstream.features.outlooks.tables import delivery_parts, payers_table
     from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.tables import price_cells
     from rackstream.kit.cli.json_output import plain
@@ -84,11 +84,13 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     run.show(
         plain(cluster_answer(at.block, reading))
         | {"waterfall": waterfall, "payers": payers_answer(found)}
+        | {"forecast": found.delivery and DeliveryAnswer.from_record(found.delivery)}
         | {"recentUtilisationBps": utilisation.bps}
         | _fields(priced, notices, protections),
         *map(str, notices),
         *(protection.term(cluster_id) for protection in not_noticed(protections, notices)),
         tables.facts_table(priced.cluster, (_per_day(priced), *price_cells(priced))),
+        *delivery_parts(found.delivery),
         tables.waterfall_table(reading.income),
         payers_table(found),
     )

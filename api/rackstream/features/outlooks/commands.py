@@ -42,10 +42,13 @@ async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
     from rackstream.features.outlooks import reader, schemas, tables
 
     at = await newest_block(run.platform)
-    payers = PayerReader(run.platform)
-    found = await reader.read_prospects(run.platform, at, payers, cluster_id)
+    outlooks = reader.OutlookReader.of(run.platform, PayerReader(run.platform))
+    found = await outlooks.read(at, cluster_id)
     outlook = found.outlook.assuming(**typed)
-    run.show(schemas.outlook_answer(outlook, found), *tables.outlook_parts(outlook))
+    trend_bps = await outlooks.rent_trend_bps(at, cluster_id)
+    run.show(
+        schemas.outlook_answer(outlook, found, trend_bps), *tables.outlook_parts(outlook, trend_bps)
+    )
 
 
 def _show_file(path: Path, is_json: bool, typed: dict[str, object]) -> None:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from rackstream.domain.revenue.outlook import Case
-from rackstream.features.clusters.outlook import Outlook, return_of
+from rackstream.features.clusters.outlook import RENT_CHANGES_BPS, Outlook, return_of
 from rackstream.features.income.check import describe_check, title_of
 from rackstream.formatting import CENT, counted, dollars, percent, price, utc
 from rackstream.types import EPOCH_SECONDS
@@ -38,12 +38,12 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
 
     rows: dict[str, Callable[[Case], str]] = {
         "Money back": lambda case: dollars(case.back_usd6(invested_usd6)),
-        "Return a year (IRR)": return_of,
+        "Annual return (IRR)": return_of,
     }
-    if outlook.outside_usd6:
+    if outlook.outside_usd6 and not outlook.is_all_outside:
         rows["Return without income from outside"] = unbacked
     rows["Paid back in"] = lambda case: month(case.payback_month)
-    rows["Rent today that breaks even"] = break_even
+    rows["Break-even rent today"] = break_even
     if outlook.tokens:
         for kind in outlook.tokens.flows:
             rows[f"A million {kind} tokens break even at"] = partial(token_break_even, kind)
@@ -55,6 +55,18 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
         rows["A loan defaults in"] = lambda case: month(case.default_month)
     return {name: [show(case) for case in outlook.cases] for name, show in rows.items()}
+
+
+def describe_trend(trend_bps: int) -> str:
+    """Describe the rent's measured change, and compare it with the outlook's worst case."""
+    change = (abs(trend_bps) + 50) // 100
+    if not change:
+        return "The measured rent has been flat."
+    verb = "falling" if trend_bps < 0 else "rising"
+    text = f"The measured rent has been {verb} {change:,}% a year"
+    if trend_bps + 50 <= min(RENT_CHANGES_BPS):
+        return f"{text}, faster than the lowest estimate assumes."
+    return f"{text}."
 
 
 def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
@@ -85,9 +97,9 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     return [
         ("Income check", title_of(found.income_check), describe_check(found.income_check)),
         (
-            "Inference",
+            "Through gateways",
             dollars(income.inference_usd6),
-            "through gateways, before fees and royalties",
+            "inference, before fees and royalties",
         ),
         ("Leases", dollars(income.leases_usd6), "rent for whole GPUs"),
         ("From outside", dollars(income.outside_usd6), outside),
@@ -99,8 +111,12 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
         ),
         ("Unknown payers", dollars(income.unknown_usd6), "they paid through a contract"),
         ("Rent under contract", dollars(found.contracted_usd6), booked),
-        ("Busy, but not paid for", unpaid_hours, unpaid_note),
-        ("A busy GPU-hour brought", _cents(income.per_busy_hour_usd6), "without related parties"),
+        ("Busy, but not paid for yet", unpaid_hours, unpaid_note),
+        (
+            "Received per busy GPU-hour",
+            _cents(income.per_busy_hour_usd6),
+            "without related parties, and invoices that are still to come",
+        ),
     ]
 
 

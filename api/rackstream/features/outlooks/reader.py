@@ -16,6 +16,7 @@ from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.revenue.income_check import IncomeCheck
 from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
 from rackstream.domain.revenue.outlook import Assumptions, Deal, Debt
+from rackstream.domain.revenue.track_record import MIN_TREND_MONTHS, Work
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters import outlook as outlooks
 from rackstream.features.clusters.documents import Document
@@ -30,10 +31,11 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.terms import TermSheet
+from rackstream.features.outlooks.delivery import Delivery, compare
 from rackstream.features.trades.reader import TradeCache
 from rackstream.formatting import UNIT, counted, dollars, price
 from rackstream.kit.caches import cached
-from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
+from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
 
 @dataclass(frozen=True)
@@ -56,35 +58,56 @@ class Prospects:
     contracted_until: int | None
     index_usd6: int | None
     forecast: Document | None
+    delivery: Delivery | None
 
 
 class OutlookReader:
     """Reads clusters' outlooks. Its methods raise UnknownCluster or the chain client's errors."""
 
     def __init__(self, notices: NoticeReader, trades: TradeCache, leases: LeaseCache) -> None:
-        self._notices = notices
+        self.notices = notices
         self._trades = trades
         self._leases = leases
 
+    @classmethod
+    def of(cls, platform: Platform, payers: PayerReader) -> OutlookReader:
+        notices = NoticeReader(platform, payers)
+        return cls(notices, TradeCache(platform), notices.leases)
+
     async def read(self, reading: BlockReader, cluster_id: int) -> Prospects:
         """Read a cluster's outlook and income sources. The result may come from a cache."""
-        payers = await self._notices.payers.read(reading, cluster_id)
+        payers = await self.notices.payers.read(reading, cluster_id)
         return await self._read(payers, cluster_id)
 
     async def find(self, reading: BlockReader, cluster_id: ClusterId) -> Prospects | None:
         """Like `read`, but return None if a contract fails, or the payment history is loading."""
-        payers = await self._notices.payers.find(reading, cluster_id)
+        payers = await self.notices.payers.find(reading, cluster_id)
         return await unless_broken(self._read(payers, cluster_id), cluster_id) if payers else None
+
+    async def rent_trend_bps(self, reading: BlockReader, cluster_id: int) -> int | None:
+        """Measure the rent's annual change. This reads the cluster's whole history."""
+        payers = self.notices.payers
+        trend = self._rent_trend_bps(await payers.read(reading, cluster_id), cluster_id)
+        return await payers.unless_slow("rent trend", trend)
+
+    @cached(READINGS_KEPT)
+    async def _rent_trend_bps(self, payers: Payers, cluster_id: int) -> int | None:
+        cluster = await payers.reading.cluster(cluster_id)
+        first = Epoch(cluster.registered.first_epoch)
+        if cluster.reports.meters.epoch - first < MIN_TREND_MONTHS * WINDOW_HOURS:
+            return None
+        lifetime = await self.notices.payers.lifetime(payers.reading.block, cluster.id)
+        return Work(first, lifetime.measured, lifetime.unrelated).rent_trend_bps()
 
     @cached(READINGS_KEPT)
     async def _read(self, payers: Payers, cluster_id: int) -> Prospects:
         reading = payers.reading
         block = payers.reading.block
-        offerings = self._notices.offerings
+        offerings = self.notices.offerings
         (cluster, tranches), offering, loans, quotes, (book, new_leases) = await asyncio.gather(
             reading.waterfall(cluster_id),
             offerings.offering(reading, cluster_id),
-            self._notices.loans.loans(reading, cluster_id),
+            self.notices.loans.loans(reading, cluster_id),
             self._trades.quotes(block, cluster_id),
             asyncio.gather(self._leases.leases(block), self._leases.new_leases(block)),
         )
@@ -99,7 +122,7 @@ class OutlookReader:
         warnings = [outlook.warning] if outlook.warning else []
         if tranches and not loans:
             warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
-        if offering and Kind.AUCTION in marks(await self._notices.read(reading, cluster_id)):
+        if offering and Kind.AUCTION in marks(await self.notices.read(reading, cluster_id)):
             warnings.insert(
                 0, "The GPUs are being auctioned. If they are sold, none of this holds."
             )
@@ -122,10 +145,13 @@ class OutlookReader:
             agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6}
             if agents:
                 offices["lenders’ agent"] = sorted(agents)
-        income_check = await self._notices.income.check(payers, cluster_id)
+        income_check = await self.notices.income.check(payers, cluster_id)
         forecast = None
+        delivery = None
         if sheet and sheet.forecast:
             forecast = Document.of(cluster_id, "forecast.toml", sheet.forecast.document)
+            rent_usd6 = outlook.assumed.rent_usd6
+            delivery = compare(cluster, sheet, loans, income=payers.income, rent_usd6=rent_usd6)
         return Prospects(
             block=block,
             cluster_id=cluster_id,
@@ -139,15 +165,8 @@ class OutlookReader:
             ),
             index_usd6=index_usd6,
             forecast=forecast,
+            delivery=delivery,
         )
-
-
-async def read_prospects(
-    platform: Platform, reading: BlockReader, payers: PayerReader, cluster_id: int
-) -> Prospects:
-    notices = NoticeReader(platform, payers)
-    reader = OutlookReader(notices, TradeCache(platform), notices.leases)
-    return await reader.read(reading, cluster_id)
 
 
 def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:
@@ -237,7 +256,12 @@ def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
     notes = ["Rent and energy are measured over up to 30 days. Busy hours count as hours sold."]
     if income.related_usd6:
         notes.append(f"{dollars(income.related_usd6)} from related parties is left out.")
-    if outside:
+    if outside and not rent:
+        notes.append(
+            "All income is invoiced outside the platform, so the whole return depends on the"
+            " operator passing it on."
+        )
+    elif outside:
         notes.append(f"{price(outside)} of the rent is from outside, as reported by the operator.")
     warning = None
     if income.measured_hours < WINDOW_HOURS * 9 // 10:

@@ -44,6 +44,7 @@ routes: Final = Routes(
         "case_name": name_of,
         "return_of": return_of,
         "case_rows": messages.case_rows,
+        "describe_trend": messages.describe_trend,
         "payer_rows": messages.payer_rows,
         "period_of": messages.period_of,
     },
@@ -120,7 +121,10 @@ async def get_outlook(
         cached_price=cached_price,
         cached_throughput=cached_throughput,
     )
-    return outlook_answer(outlook, found)
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    trend_bps = await site.get(OutlookReader).rent_trend_bps(reading, cluster_id)
+    return outlook_answer(outlook, found, trend_bps)
 
 
 @routes.api("/v1/clusters/{id}/payers", "Get a cluster's income sources", 404)

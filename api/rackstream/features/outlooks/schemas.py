@@ -56,6 +56,9 @@ class OutlookAnswer(Model):
     rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour.")
     outside_usd6: BigInteger = Field(description="The part of the rent that the operator reported.")
     index_usd6: BigInteger | None = Field(description="The lease price index of the GPU model.")
+    rent_trend_bps: int | None = Field(
+        description="The rent's measured annual change; null before four whole months."
+    )
     utilisation_bps: int = Field(description="The part of all GPU-hours assumed to be sold.")
     resale_usd6: BigInteger = Field(description="Resale price of one GPU, after the last month.")
     income_per_million_tokens_usd6: BigInteger | None = Field(description="If tokens are given.")
@@ -66,13 +69,26 @@ class OutlookAnswer(Model):
     cases: list[OutlookCase]
 
 
+class DeliveryAnswer(Model):
+    """The issuer's forecast, next to what the cluster has delivered."""
+
+    verdict: str
+    revenue_bps: int = Field(description="Revenue of the last 30 days ÷ the forecast's.")
+    forecast_rent_usd6: BigInteger
+    rent_usd6: BigInteger = Field(description="Per busy GPU-hour, in the last 30 days.")
+    forecast_utilisation_bps: int
+    utilisation_bps: int = Field(description="In the last 30 days.")
+    forecast_per_share_usd6: BigInteger
+    per_share_usd6: BigInteger = Field(description="The holders' income since the start.")
+
+
 class PayersAnswer(Model):
     """A cluster's income by source, over the last `hours` hours (at most 720). The totals for
     inference, leases and outside income include payments from related parties."""
 
     block: AnswerBlock
     hours: int
-    inference_usd6: BigInteger = Field(description="Inference income, before fees and royalties.")
+    inference_usd6: BigInteger = Field(description="Through gateways, before fees and royalties.")
     leases_usd6: BigInteger
     outside_usd6: BigInteger = Field(description="Outside income, as the operator reports it.")
     payers: int
@@ -90,7 +106,9 @@ class PayersAnswer(Model):
     income_check: IncomeCheckAnswer
 
 
-def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookAnswer:
+def outlook_answer(
+    outlook: Outlook, found: Prospects | None = None, rent_trend_bps: int | None = None
+) -> OutlookAnswer:
     def answer_of(case: Case) -> OutlookCase:
         return OutlookCase.from_record(
             case.assumed,
@@ -107,6 +125,7 @@ def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookA
         outlook,
         block=found.block if found else None,
         index_usd6=found.index_usd6 if found else None,
+        rent_trend_bps=rent_trend_bps,
         cases=[answer_of(case) for case in outlook.cases],
     )
 

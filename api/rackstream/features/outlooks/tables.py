@@ -8,15 +8,16 @@ from rich.console import RenderableType
 from rich.table import Table
 
 from rackstream.features.clusters.outlook import NO_ADVICE, STAKE_USD6, Outlook, name_of
-from rackstream.features.outlooks.messages import case_rows, payer_rows, period_of
+from rackstream.features.outlooks.messages import case_rows, describe_trend, payer_rows, period_of
 from rackstream.formatting import dollars
 from rackstream.kit.cli.tables import numbers, table_of
 
 if TYPE_CHECKING:
+    from rackstream.features.outlooks.delivery import Delivery
     from rackstream.features.outlooks.reader import Prospects
 
 
-def outlook_parts(outlook: Outlook) -> list[RenderableType]:
+def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[RenderableType]:
     if outlook.missing:
         return [outlook.missing]
     table = table_of(f"If I invest {dollars(STAKE_USD6, decimals=0)}", "")
@@ -24,7 +25,18 @@ def outlook_parts(outlook: Outlook) -> list[RenderableType]:
     for name, values in case_rows(outlook, STAKE_USD6).items():
         table.add_row(name, *values)
     warning = [f"Warning: {outlook.warning}"] if outlook.warning else []
-    return [table, *warning, f"{outlook.premise}.", *outlook.notes, NO_ADVICE]
+    trend = [] if trend_bps is None else [describe_trend(trend_bps)]
+    return [table, *warning, f"{outlook.premise}.", *trend, *outlook.notes, NO_ADVICE]
+
+
+def delivery_parts(delivery: Delivery | None) -> list[RenderableType]:
+    if delivery is None:
+        return []
+    table = table_of("Forecast and actual", "figure", "period")
+    numbers(table, "forecast", "actual", "difference")
+    for row in delivery.rows():
+        table.add_row(*row)
+    return [table, delivery.verdict]
 
 
 def payers_table(found: Prospects) -> Table:

@@ -5,8 +5,8 @@
 Income and returned money count even if they are unclaimed or still in a loan wallet. Until they
 reach the account, they are part of the value. Network fees are not counted.
 
-Shares that were transferred rather than traded have no price on chain, so their
-gain is unknown. `known_gain_usd6` is the gain of the other shares.
+There are two valuations. `gain_usd6` is at book value. `current_gain_usd6`, which people see, is at
+the cautious worth of `worth.py`. That module also says how transfers count.
 """
 
 from __future__ import annotations
@@ -18,19 +18,14 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from rackstream.features.loans.reader.loans import LentReading
-from rackstream.features.offerings.contract import OfferingState
-from rackstream.features.offerings.messages import SubscriptionRow
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.worth import Basis
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
-from rackstream.features.trades.messages import share_count
-from rackstream.features.trades.orders import Take, cost_of, units_of
-from rackstream.formatting import UNIT, dollars, nearest_cent
-from rackstream.types import Address, ClusterId
-
-_TRADES = (EntryKind.PURCHASE, EntryKind.SALE)
+from rackstream.formatting import dollars, nearest_cent
+from rackstream.types import BPS, Address, ClusterId
 
 
 class PositionKind(StrEnum):
@@ -70,6 +65,8 @@ class Position:
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
         transferred_usd6: The amount to subtract from the gain, to leave out transferred shares.
+        revaluation_usd6: The cautious worth, less the book value.
+        transferred_revaluation_usd6: The same difference for `transferred_usd6`.
         waiting_usd6: The income and returned money that has not reached the account yet.
     """
 
@@ -87,6 +84,31 @@ class Position:
     transferred_usd6: int = 0
     waiting_usd6: int = 0
     is_in_default: bool = False
+    basis: Basis = Basis.DUE
+    revaluation_usd6: int = 0
+    transferred_revaluation_usd6: int = 0
+
+    @property
+    def worth_usd6(self) -> int:
+        return self.book_usd6 + self.revaluation_usd6
+
+    @property
+    def current_value_usd6(self) -> int:
+        return self.worth_usd6 + self.waiting_usd6
+
+    @property
+    def current_gain_usd6(self) -> int | None:
+        """The gain at the cautious worth, without transfers. None if no cost is known at all."""
+        if not (self.is_cost_known or self.paid_usd6):
+            return None
+        return self.known_gain_usd6 + self.revaluation_usd6 - self.transferred_revaluation_usd6
+
+    @property
+    def paid_back_bps(self) -> int | None:
+        """Income and returned money, as a part of what was paid. None if the cost is unknown."""
+        if not (self.is_cost_known and self.paid_usd6):
+            return None
+        return (self.income_usd6 + self.returned_usd6) * BPS // self.paid_usd6
 
     @property
     def value_usd6(self) -> int:
@@ -99,10 +121,12 @@ class Position:
     @property
     def shown(self) -> ShownSum:
         return ShownSum(
-            value_usd6=nearest_cent(self.value_usd6),
+            value_usd6=nearest_cent(self.current_value_usd6),
             taken_out_usd6=nearest_cent(self.taken_out_usd6),
             paid_usd6=nearest_cent(self.paid_usd6),
-            transferred_usd6=nearest_cent(self.transferred_usd6),
+            transferred_usd6=nearest_cent(
+                self.transferred_usd6 + self.transferred_revaluation_usd6
+            ),
         )
 
     @property
@@ -117,8 +141,8 @@ class Position:
         return self.known_gain_usd6 if self.is_cost_known else None
 
     def without_transfers(self, bought: int, transferred: int) -> Position:
-        """Return a copy whose gain leaves out transferred shares, because their price is unknown.
-        `transferred` is the number of shares received, less the number sent away."""
+        """Return a copy whose gain leaves out the transferred part of a loan, pro rata.
+        `transferred` is the number of vault shares received, less the number sent away."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         if transferred > 0:
             usd6 = got * transferred // (bought + transferred)
@@ -137,9 +161,10 @@ class Position:
 def total_of(positions: Sequence[Position]) -> Position:
     """Add up positions. The result's kind and cluster have no meaning."""
     names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
+    transferred = "transferred_usd6", "transferred_revaluation_usd6"
     sums = {
         name: sum(getattr(position, name) for position in positions)
-        for name in (*names, "transferred_usd6", "waiting_usd6")
+        for name in (*names, "waiting_usd6", "revaluation_usd6", *transferred)
     }
     is_known = all(position.is_cost_known for position in positions)
     has_default = any(position.is_in_default for position in positions)
@@ -154,90 +179,6 @@ def held_units(account: AccountReading) -> Counter[ClusterId]:
     for loan in account.own_loans:
         units[ClusterId(loan.history.id.cluster_id)] += loan.shares
     return units
-
-
-def value_shares(
-    account: AccountReading,
-    cluster_id: ClusterId,
-    book_usd6: int,
-    bids: Sequence[Take],
-    auction_usd6: int | None,
-) -> Position:
-    """Value an account's shares and subscription in one cluster.
-
-    `book_usd6` is the book value of one whole share. `bids` are the offers to which the account
-    could sell now. Any shares left over are valued at `auction_usd6` each, if that is given.
-    """
-    units = held_units(account)[cluster_id]
-    rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
-    loans = [loan for loan in account.own_loans if loan.history.id.cluster_id == cluster_id]
-    trades = [
-        entry
-        for entry in account.entries
-        if entry.cluster_id == cluster_id and entry.kind in _TRADES
-    ]
-    paid = -sum(min(trade.usd6, 0) for trade in trades)
-    returned = sum(max(trade.usd6, 0) for trade in trades)
-    returned += account.proceeds_usd6.get(cluster_id, 0)
-    bought = sum(max(trade.units, 0) for trade in trades)
-    unexplained = units - sum(trade.units for trade in trades)
-    waiting = sum(row.claimable.usd6 for row in rows) + sum(loan.uncollected_usd6 for loan in loans)
-    waiting += account.unclaimed_proceeds_usd6.get(cluster_id, 0)
-    kind = PositionKind.SHARES
-    on_order = 0
-    for row in account.subscriptions:
-        if row.reading.cluster_id == cluster_id:
-            subscription = row.reading.subscription
-            paid = paid + row.paid_usd6
-            on_order = _on_order_down(row)
-            returned += subscription.refunded_usd6 + row.reading.refundable_usd6
-            waiting += row.reading.refundable_usd6
-            bought += subscription.shares * UNIT
-            if subscription.is_allotted:
-                unexplained -= subscription.shares * UNIT
-            elif not units:
-                kind = PositionKind.SUBSCRIPTION
-    pledged = sum(row.account.encumbered for row in rows) + sum(loan.shares for loan in loans)
-    # A retired cluster's shares are worth their proceeds, and need no bid.
-    unbid = 0 if cluster_id in account.proceeds_usd6 else units - units_of(bids)
-    auctioned = 0
-    auctioned_usd6 = 0
-    if auction_usd6 is not None:
-        auctioned = unbid
-        auctioned_usd6 = auctioned * auction_usd6 // UNIT
-        unbid = 0
-    notes = (
-        (pledged, f"{share_count(pledged)} pledged."),
-        (on_order, f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."),
-        (unexplained > 0, f"The gain excludes {share_count(unexplained)} transferred in."),
-        (unexplained < 0, f"The gain excludes {share_count(-unexplained)} transferred out."),
-        (auctioned, f"The auction’s leading bid values {share_count(auctioned)}."),
-        (unbid, f"No bid for {share_count(unbid)}."),
-    )
-    return Position(
-        kind=kind,
-        cluster_id=cluster_id,
-        paid_usd6=paid,
-        returned_usd6=returned,
-        income_usd6=sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
-        book_usd6=units * book_usd6 // UNIT + on_order,
-        bid_usd6=cost_of(bids) + auctioned_usd6 + on_order,
-        units=units,
-        unbid_units=unbid,
-        waiting_usd6=waiting,
-        notes=[text for applies, text in notes if applies],
-    ).without_transfers(bought, unexplained)
-
-
-def _on_order_down(row: SubscriptionRow) -> int:
-    """Return a subscriber's money that still waits for GPUs. A share's book value omits it."""
-    offering = row.offering.reading
-    if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
-        return row.paid_usd6
-    if not (offering.awaits_gpus and row.reading.subscription.is_allotted):
-        return 0
-    planned = offering.totals.planned_gpus
-    return row.paid_usd6 * (planned - offering.totals.accepted_gpus) // planned
 
 
 class Default(NamedTuple):
@@ -261,7 +202,7 @@ class Default(NamedTuple):
 def value_loans(
     account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
 ) -> Position:
-    """Value an account's loans to one cluster. Debt still unpaid when it retires counts as lost."""
+    """Value an account's loans to one cluster. After it retires, only its reserve repays them."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [
         entry
@@ -281,9 +222,12 @@ def value_loans(
         # Payments cover interest first.
         accrued = owed + received - paid
         interest = max(min(received, accrued), 0)
-    if is_retired and owed:
-        notes.append(f"{dollars(owed)} stayed unpaid.")
-    book = 0 if is_retired else owed
+    book = owed
+    if is_retired:
+        book = sum(default.covered_down(loan, default.book_usd6) for loan in loans if default)
+        if owed > book:
+            notes.append(f"{dollars(owed - book)} stayed unpaid.")
+        default = None
     bid = book
     if default and book:
         book = sum(default.covered_down(loan, default.book_usd6) for loan in loans)
@@ -303,6 +247,7 @@ def value_loans(
         notes=notes,
         waiting_usd6=sum(loan.claimable_usd6 for loan in loans),
         is_in_default=bool(default and owed),
+        basis=Basis.BOOK if default and book < owed else Basis.DUE,
     )
     return position.without_transfers(bought, transferred)
 

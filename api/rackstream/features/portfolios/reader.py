@@ -16,15 +16,20 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.income.reader import HoldingRow
+from rackstream.features.clusters.reader.figures import paid_to_holders
+from rackstream.features.history.books import BooksReader
+from rackstream.features.income.reader import HoldingRow, grown
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.notices.protections import Protection
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.holdings import HoldingReader
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.notices import WalletNotices
 from rackstream.features.portfolios.positions import Default, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
+from rackstream.features.portfolios.share_positions import value_shares
+from rackstream.features.portfolios.worth import Lot, Prices
 from rackstream.features.share_loans.reader.share_value import book_value_down
 from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.orders import Order
@@ -138,6 +143,8 @@ class PortfolioReader:
         self.accounts = AccountReader(platform, payers)
         self.notices = WalletNotices(self.accounts)
         self.offers = self.accounts.trades.reader
+        self.books = BooksReader(platform, self.accounts.notices.loans)
+        self._holdings = HoldingReader(self.books, self.offers)
 
     async def profile(self, reading: BlockReader, cluster_id: ClusterId) -> ClusterProfile:
         block = reading.block
@@ -208,21 +215,26 @@ class PortfolioReader:
             bids = await self.accounts.trades.best_offers(
                 block, cluster_id, is_sale=False, taker=account.owner
             )
-            profile, takes = await asyncio.gather(
+            profile, takes, holding = await asyncio.gather(
                 self.profile(reading, cluster_id),
                 Order(cluster_id, False, units[cluster_id]).fill(bids),
+                self._holdings.read(reading, account, cluster_id),
             )
+            prices = Prices(profile.book_usd6, [Lot(take.units, take.cost_usd6) for take in takes])
+            if cluster_id in account.proceeds_usd6:
+                prices = Prices(await self._due_per_share_down(reading, account, cluster_id))
             auction_usd6 = await self._auction_price_down(reading, cluster_id)
-            return positions.value_shares(
-                account, cluster_id, profile.book_usd6, takes, auction_usd6
+            return value_shares(
+                account, cluster_id, holding=holding, prices=prices, auction_usd6=auction_usd6
             )
 
         held = {*units, *(row.reading.cluster_id for row in account.subscriptions)}
-        held |= {entry.cluster_id for entry in account.entries if entry.kind is EntryKind.SALE}
+        traded = EntryKind.PURCHASE, EntryKind.SALE
+        held |= {entry.cluster_id for entry in account.entries if entry.kind in traded}
         found = await map_concurrently(shares, held, PARALLEL)
         for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
-            default = None if is_retired else await self._default(reading, cluster.id)
+            default = await (self._leftover if is_retired else self._default)(reading, cluster.id)
             found.append(positions.value_loans(account, cluster.id, default, is_retired=is_retired))
         book = await self.accounts.share_loans.book(block)
         found += [*positions.value_borrowing(account), *positions.value_lending(account, book)]
@@ -243,6 +255,28 @@ class PortfolioReader:
         division = sale.winning_division(reading.block.time) if sale else None
         share = (await reading.cluster(cluster_id)).share
         return division.holders_usd6 * UNIT // (share.supply or 1) if division and share else None
+
+    async def _due_per_share_down(
+        self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId
+    ) -> int:
+        """Return what a retired cluster will still pay per share, apart from the sale's price."""
+        share = (await reading.cluster(cluster_id)).share
+        if share is None or not share.supply:
+            return 0
+        left = await self._leftover(reading, cluster_id)
+        after_lenders_usd6 = max(left.book_usd6 - sum(left.debts_usd6.values()), 0)
+        # A command extrapolates the account's income beyond the block.
+        now = max((row.claimable.rates[0].since for row in account.page.rows), default=0)
+        streaming = grown(paid_to_holders(share, reading.block.time), now)
+        return (after_lenders_usd6 + streaming.to_come) * UNIT // share.supply
+
+    async def _leftover(self, reading: BlockReader, cluster_id: ClusterId) -> Default:
+        """Read a retired cluster's debts, and what its next distribution has after costs."""
+        income = (await reading.cluster(cluster_id)).income
+        loans = await self.accounts.notices.loans.loans(reading, cluster_id)
+        reserve_usd6 = income.reserve_assigned - income.reserve_drawn
+        usd6 = max(reserve_usd6 + income.undistributed - income.operator_shortfall, 0)
+        return Default(loans.debts_usd6 if loans else {}, usd6, usd6)
 
     async def _default(self, reading: BlockReader, cluster_id: ClusterId) -> Default | None:
         shared = self.accounts.notices

@@ -13,6 +13,7 @@ from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
+from rackstream.features.portfolios.worth import Basis
 from rackstream.schemas import (
     Account,
     AnswerBlock,
@@ -46,12 +47,21 @@ class PositionAmounts(Model):
     bid_gain_usd6: SignedInteger | None = Field(description="Also null if `unbidUnits` is not 0.")
     value_usd6: SignedInteger = Field(description="Book value, plus money that waits for a claim.")
     taken_out_usd6: SignedInteger = Field(description="Income and returned money that was paid.")
+    current_value_usd6: SignedInteger = Field(
+        description="The value that pages show: at the open bids, or else at the lower of cost and"
+        " book value. It includes money that waits for a claim."
+    )
+    current_gain_usd6: SignedInteger | None = Field(
+        description="The gain at that value, without transfers. Null if no cost is known."
+    )
+    paid_back_bps: int | None = Field(description="Income and returned money ÷ what was paid.")
 
 
 class ListedPosition(PositionAmounts):
     kind: PositionKind
     cluster_id: int
     units: BigInteger
+    basis: Basis = Field(description="What `currentValueUsd6` rests on.")
     notes: list[str]
     is_in_default: bool
 

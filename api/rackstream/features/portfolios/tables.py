@@ -20,14 +20,13 @@ def positions_table(positions: Sequence[Position]) -> Table:
 
     def cells(position: Position) -> list[str]:
         amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
-        gain = cents(position.shown.gain_usd6)
-        if position.bid_gain_usd6 not in (None, position.gain_usd6):
-            gain += f"\n[dim]{cents(position.bid_gain_usd6 or 0)} at the bid[/dim]"
+        gain = "–" if position.current_gain_usd6 is None else cents(position.shown.gain_usd6)
         return [*map(cents, (*amounts, position.bid_usd6, position.book_usd6)), gain]
 
     for position in positions:
         name = share_count(position.units) if position.units else position.kind
-        notes = (f"[dim]{note}[/dim]" for note in position.notes)
+        basis = [f"Valued at {position.basis}."] if position.units else []
+        notes = (f"[dim]{note}[/dim]" for note in (*basis, *position.notes))
         table.add_row(str(position.cluster_id), "\n".join([name, *notes]), *cells(position))
     if len(positions) > 1:
         table.add_section()
@@ -36,8 +35,8 @@ def positions_table(positions: Sequence[Position]) -> Table:
     if total.is_cost_known:
         shown = total.shown
         table.caption = (
-            f"value {cents(shown.value_usd6)} + taken out {cents(shown.taken_out_usd6)}"
-            f" − paid in {cents(shown.paid_usd6)} = gain {cents(shown.gain_usd6)}"
+            f"value {cents(shown.value_usd6)} + withdrawn {cents(shown.taken_out_usd6)}"
+            f" − invested {cents(shown.paid_usd6)} = gain {cents(shown.gain_usd6)}"
         )
     return table
 

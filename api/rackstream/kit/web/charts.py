@@ -14,6 +14,7 @@ from math import ceil
 from typing import Final
 
 from rackstream.formatting import CENT, UNIT, dollars
+from rackstream.types import BPS
 
 _LANE: Final = 80
 _THICKEST: Final = 62
@@ -130,15 +131,51 @@ def steps(
     return _plot(height, text, lines, words, _stretched(len(values), height, paths) + axis)
 
 
-def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
+def bars(
+    columns: Sequence[Mapping[str, int]],
+    labels: Sequence[str],
+    text: str,
+    *,
+    height: int = 150,
+    mark: tuple[int, str] | None = None,
+) -> str:
     """Draw a stacked bar chart. Each column maps segment names to amounts in 10⁻⁶ dollars.
 
     The first segment is drawn on top. Negative amounts are not drawn. The last column is styled as
-    still in progress.
+    still in progress. `labels` names every column, or only the two ends. `mark` is the amount and
+    the name of a dashed line.
     """
-    lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
-    height = 150
-    whole = lines[-1]
+    highest = max(sum(max(part, 0) for part in column.values()) for column in columns)
+    lines = _round_values(max(highest, mark[0] if mark else 0))
+    body = _stacks(columns, lines[-1], height) + _column_labels(labels, height)
+    if mark:
+        level = round(_level(mark[0], lines, height))
+        body += (
+            f'<line class="stake" x2="100%" y1="{level}" y2="{level}"/>'
+            f'<text class="last" x="100%" y="{level - 4}">{escape(mark[1])}</text>'
+        )
+    return _plot(height, text, lines, _in_dollars, body)
+
+
+def availability(values_bps: Sequence[int | None], labels: Sequence[str], text: str) -> str:
+    """Draw a full bar for each measured period, with its downtime in the warning colour."""
+    height = 60
+    columns = [{} if bps is None else {"lost": BPS - bps, "busy1": bps} for bps in values_bps]
+    body = _stacks(columns, BPS, height) + _column_labels(labels, height)
+    return _plot(height, text, (0, 100), "{}%".format, body)
+
+
+def _column_labels(labels: Sequence[str], height: int) -> str:
+    """Label the ends and the middle. A phone has no room for more."""
+    drawn = _ends((labels[0], labels[-1]), height)
+    if len(labels) > 6:
+        middle = len(labels) // 2
+        at = _percent(2 * middle + 1, 2 * len(labels))
+        drawn += f'<text class="label" x="{at}" y="{height + 17}">{escape(labels[middle])}</text>'
+    return drawn
+
+
+def _stacks(columns: Sequence[Mapping[str, int]], whole: int, height: int) -> str:
     body = ""
     whole_width = 100 * len(columns)
     width = _percent(76, whole_width)
@@ -154,7 +191,7 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
                     f'<rect class="{name}{is_open}" x="{left}" width="{width}"'
                     f' y="{top:.2f}" height="{tall:.2f}"/>'
                 )
-    return _plot(height, text, lines, _in_dollars, body + _ends(ends, height))
+    return body
 
 
 def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:

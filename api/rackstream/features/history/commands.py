@@ -1,0 +1,29 @@
+"""`rackstream cluster history`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from rackstream.features.clusters.commands import cluster
+from rackstream.kit.cli.options import cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+
+
+@cluster.reads("history")
+@cluster_argument
+async def show_history(run: Run, cluster_id: int) -> None:
+    """Show a cluster's income, availability, rent and debt by month, and its outages."""
+    from rackstream.features.history.books import BooksReader
+    from rackstream.features.history.reader import HistoryReader
+    from rackstream.features.history.schemas import history_answer
+    from rackstream.features.history.tables import history_parts
+    from rackstream.features.income.reader import newest_block
+    from rackstream.features.income.sources import PayerReader
+    from rackstream.features.outlooks.reader import OutlookReader
+
+    outlooks = OutlookReader.of(run.platform, PayerReader(run.platform))
+    reader = HistoryReader(outlooks, BooksReader(run.platform, outlooks.notices.loans))
+    history = await reader.read(await newest_block(run.platform), cluster_id)
+    run.show(history_answer(history), *history_parts(history))

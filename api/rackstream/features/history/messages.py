@@ -1,0 +1,59 @@
+"""The words and cells in which pages and commands show a cluster's history."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from rackstream.domain.revenue.track_record import Outage
+from rackstream.features.history.reader import Period
+from rackstream.formatting import SECONDS_A_DAY, cents, counted, dollars, yearly
+from rackstream.types import EPOCH_SECONDS
+
+OUTAGES_SHOWN: Final = 3
+
+TIMING: Final = "Dollars count when they were paid. Rent counts when it was earned."
+
+
+def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
+    """Format the periods' figures by column. Lenders and debt appear only if there were any."""
+    columns = {
+        "Availability": [_percent(period.gpu_time.availability_bps) for period in periods],
+        "Utilisation": [_percent(period.gpu_time.utilisation_bps) for period in periods],
+        "Rent per GPU-hour": [
+            "–" if period.rent_usd6 is None else cents(period.rent_usd6) for period in periods
+        ],
+        "Income": [dollars(period.income_usd6) for period in periods],
+        "Costs": [dollars(period.costs_usd6) for period in periods],
+        "Lenders": [dollars(period.lenders_usd6) for period in periods],
+        "Reserve": [dollars(period.reserve_usd6) for period in periods],
+        "Holders": [dollars(period.holders_usd6) for period in periods],
+        "Income per share": [cents(period.per_share_usd6) for period in periods],
+        "Debt": [dollars(period.debt_usd6, decimals=0) for period in periods],
+    }
+    if not any(period.debt_usd6 or period.lenders_usd6 for period in periods):
+        del columns["Lenders"], columns["Debt"]
+    return columns
+
+
+def describe_outages(outages: Sequence[Outage]) -> list[str]:
+    """Describe the longest outages, oldest first, and count the others."""
+    longest = sorted(outages, key=lambda outage: -outage.seconds)[:OUTAGES_SHOWN]
+    lines = [_describe(outage) for outage in sorted(longest)]
+    if others := len(outages) - len(longest):
+        lines.append(f"And {counted(others, 'other outage')}, none of them longer.")
+    return lines
+
+
+def _describe(outage: Outage) -> str:
+    length = counted(outage.seconds // EPOCH_SECONDS, "hour")
+    if outage.seconds >= 2 * SECONDS_A_DAY:
+        length = counted(outage.seconds // SECONDS_A_DAY, "day")
+    ends = (datetime.fromtimestamp(second, UTC) for second in (outage.start, outage.end - 1))
+    days = dict.fromkeys(f"{end.day} {end:%b %Y}" for end in ends)
+    return f"Outage of {length}: {' to '.join(days)}."
+
+
+def _percent(bps: int | None) -> str:
+    return "–" if bps is None else yearly(bps)

@@ -1,0 +1,81 @@
+"""Prepares the charts of a cluster's history, and the choice of their time span."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from enum import StrEnum
+from typing import Final, TypeVar
+
+from rackstream.features.history import messages
+from rackstream.features.history.reader import History
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.kit.web import charts, filters
+
+_YOUNG_SECONDS: Final = 90 * SECONDS_A_DAY
+
+_Entry = TypeVar("_Entry")
+
+
+class Span(StrEnum):
+    """The time that a chart covers. Its value is the query parameter `span`."""
+
+    DAYS = "30d"
+    YEAR = "1y"
+    ALL = "all"
+
+    @classmethod
+    def chosen(cls, text: str, age_seconds: int) -> Span:
+        """Parse a visitor's choice. The default is all time, once there are months to show."""
+        default = cls.DAYS if age_seconds < _YOUNG_SECONDS else cls.ALL
+        return next((span for span in cls if span == text), default)
+
+    @property
+    def choices(self) -> dict[Span, str]:
+        return {Span.DAYS: "30 days", Span.YEAR: "1 year", Span.ALL: "All time"}
+
+    @property
+    def unit(self) -> str:
+        return "day" if self is Span.DAYS else "month"
+
+    def select(self, days: Sequence[_Entry], months: Sequence[_Entry]) -> Sequence[_Entry]:
+        """A year is twelve whole months and the present one."""
+        return {Span.DAYS: days, Span.YEAR: months[-13:], Span.ALL: months}[self]
+
+    def label(self, start: int) -> str:
+        if self is Span.DAYS:
+            return filters.day(start)
+        return f"{datetime.fromtimestamp(start, UTC):%b %Y}"
+
+
+class HistorySection:
+    """The values of `history_section` in `history_macros.html`."""
+
+    timing = messages.TIMING
+
+    def __init__(self, history: History, span: Span) -> None:
+        self._forecast = history.forecast
+        self._periods = span.select(history.days, history.months)
+        self.span = span
+        self.labels = [span.label(period.start) for period in self._periods]
+        self.columns = messages.columns_of(self._periods)
+        self.outages = messages.describe_outages(history.outages)
+        self.rents = [period.rent_usd6 for period in self._periods if period.rent_usd6 is not None]
+        self.per_share_usd6 = sum(period.per_share_usd6 for period in self._periods)
+        self.gpu_times = [period.gpu_time for period in self._periods]
+
+    def rent_chart(self) -> str:
+        columns = [{"busy3": period.rent_usd6 or 0} for period in self._periods]
+        mark = (self._forecast.forecast_rent_usd6, "Forecast") if self._forecast else None
+        return charts.bars(columns, self.labels, self._text("Rent"), height=110, mark=mark)
+
+    def income_chart(self) -> str:
+        columns = [{"holders": period.per_share_usd6} for period in self._periods]
+        return charts.bars(columns, self.labels, self._text("Income per share"), height=110)
+
+    def availability_chart(self) -> str:
+        values = [gpu_time.availability_bps for gpu_time in self.gpu_times]
+        return charts.availability(values, self.labels, self._text("Availability"))
+
+    def _text(self, name: str) -> str:
+        return f"{name} by {self.span.unit}, as in the table."

@@ -1,0 +1,145 @@
+"""Sums a cluster's past by calendar month, and by day for the last 30 days. All in UTC."""
+
+from __future__ import annotations
+
+import asyncio
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.views import Block
+from rackstream.domain.revenue.track_record import GpuTime, Outage, Work, month_starts
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
+from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
+from rackstream.features.outlooks.delivery import Delivery
+from rackstream.features.outlooks.reader import OutlookReader
+from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.kit.caches import cached
+from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
+
+DAYS: Final = 30
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Period:
+    """A month or a day, from the Unix time `start`. `schemas.py` describes the figures."""
+
+    start: int
+    gpu_time: GpuTime
+    income_usd6: int
+    earned_usd6: int
+    rent_usd6: int | None
+    costs_usd6: int
+    lenders_usd6: int
+    reserve_usd6: int
+    holders_usd6: int
+    per_share_usd6: int
+    debt_usd6: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class History:
+    """A cluster's track record up to `block`, oldest first. It is empty before going live."""
+
+    block: Block
+    cluster_id: ClusterId
+    months: Sequence[Period] = ()
+    days: Sequence[Period] = ()
+    outages: Sequence[Outage] = ()
+    rent_trend_bps: int | None = None
+    forecast: Delivery | None = None
+
+
+class HistoryReader:
+    """Reads clusters' track records. Raises UnknownCluster, Unavailable or ChainError."""
+
+    def __init__(self, outlooks: OutlookReader, books: BooksReader) -> None:
+        self._outlooks = outlooks
+        self._payers = outlooks.notices.payers
+        self._books = books
+
+    async def read(self, reading: BlockReader, cluster_id: int) -> History:
+        """The result is as recent as the cluster's payers."""
+        known = reading.known(cluster_id)
+        return await self._read(await self._payers.read(reading, known), known)
+
+    async def find(self, reading: BlockReader, cluster_id: int) -> History | None:
+        """Like `read`, but return None while the history is loading."""
+        return await self._payers.unless_slow("track record", self.read(reading, cluster_id))
+
+    @cached(READINGS_KEPT)
+    async def _read(self, payers: Payers, cluster_id: ClusterId) -> History:
+        reading = payers.reading
+        block = reading.block
+        registered = (await reading.cluster(cluster_id)).registered
+        if not registered.first_epoch:
+            return History(block=block, cluster_id=cluster_id)
+        lifetime, books, prospects = await asyncio.gather(
+            self._payers.lifetime(block, cluster_id),
+            self._books.read(reading, cluster_id),
+            self._outlooks.read(reading, cluster_id),
+        )
+        work = Work(Epoch(registered.first_epoch), lifetime.measured, lifetime.unrelated)
+        paid_at = [payment.epoch * EPOCH_SECONDS for payment in lifetime.payments]
+        first = min(registered.first_epoch * EPOCH_SECONDS, block.time, *paid_at)
+        last = block.time
+        if registered.last_epoch:
+            distributed_at = (time for time, _ in books.distributions)
+            last = max(first, registered.last_epoch * EPOCH_SECONDS, *paid_at, *distributed_at)
+        last_day = last // SECONDS_A_DAY
+        midnights = [day * SECONDS_A_DAY for day in range(last_day - DAYS + 1, last_day + 2)]
+        past = _Past(lifetime, work, books, block.time)
+        return History(
+            block=block,
+            cluster_id=cluster_id,
+            months=list(past.periods(month_starts(first, last))),
+            days=list(past.periods(midnights)),
+            outages=list(work.outages()),
+            rent_trend_bps=work.rent_trend_bps(),
+            forecast=prospects.delivery,
+        )
+
+
+@dataclass(frozen=True)
+class _Past:
+    lifetime: Lifetime
+    work: Work
+    books: Books
+    now: int
+
+    def periods(self, bounds: Sequence[int]) -> Iterator[Period]:
+        """Yield the periods between consecutive Unix times, which are on the hour."""
+        epochs = [bound // EPOCH_SECONDS for bound in bounds]
+        ends = [min(bound - 1, self.now) for bound in bounds]
+        received = Counter[int]()
+        for paid in self.lifetime.payments:
+            received[bisect_right(epochs, paid.epoch) - 1] += paid.amount_usd6 - paid.fees_usd6
+        gpu_times = self.work.gpu_times(epochs)
+        earned = self.work.earned_usd6(epochs)
+        rents = self.work.rents_down(epochs)
+        debts = self.books.debts_up(ends[1:])
+        _earlier, *distributed = in_periods(self.books.distributions, ends)
+        for index, events in enumerate(distributed):
+            yield Period(
+                start=bounds[index],
+                gpu_time=gpu_times[index],
+                income_usd6=received[index],
+                earned_usd6=earned[index],
+                rent_usd6=rents[index],
+                costs_usd6=sum_of(events, "operatorUsd6"),
+                lenders_usd6=sum_of(events, "tranchesUsd6"),
+                reserve_usd6=sum_of(events, "reserveUsd6"),
+                holders_usd6=sum_of(events, "holdersUsd6"),
+                per_share_usd6=self._per_share_down(events),
+                debt_usd6=debts[index],
+            )
+
+    def _per_share_down(self, distributions: Sequence[Dated]) -> int:
+        """Divide each distribution by the shares that existed then."""
+        by_supply = Counter[int]()
+        for time, event in distributions:
+            by_supply[self.books.supply_at(time)] += event.fields["holdersUsd6"]
+        return sum(usd6 * UNIT // supply for supply, usd6 in by_supply.items() if supply)

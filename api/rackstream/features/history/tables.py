@@ -1,0 +1,36 @@
+"""Prints a cluster's history."""
+
+from __future__ import annotations
+
+from rich.console import RenderableType
+
+from rackstream.features.history.messages import TIMING, columns_of, describe_outages
+from rackstream.features.history.reader import History
+from rackstream.features.outlooks.messages import describe_trend
+from rackstream.features.outlooks.tables import delivery_parts
+from rackstream.formatting import utc
+from rackstream.kit.cli.tables import numbers, table_of
+
+
+def history_parts(history: History) -> list[RenderableType]:
+    if not history.months:
+        return [f"Cluster {history.cluster_id} has no history, because it has not gone live."]
+    columns = columns_of(history.months)
+    months = [utc(month.start)[:7] for month in history.months]
+    # Two tables fit a terminal of 80 columns.
+    results = ["Availability", "Utilisation", "Rent per GPU-hour", "Income per share", "Debt"]
+    titles = {
+        f"History of cluster {history.cluster_id}": [name for name in columns if name in results],
+        "Where the income went": [name for name in columns if name not in results],
+    }
+    parts: list[RenderableType] = []
+    for title, names in titles.items():
+        table = table_of(title, "month (UTC)")
+        numbers(table, *(name[0].lower() + name[1:] for name in names))
+        for row in zip(months, *(columns[name] for name in names), strict=True):
+            table.add_row(*row)
+        parts.append(table)
+    parts += [TIMING, *describe_outages(history.outages)]
+    if history.rent_trend_bps is not None:
+        parts.append(describe_trend(history.rent_trend_bps))
+    return [*parts, *delivery_parts(history.forecast)]
