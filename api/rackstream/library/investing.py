@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Final, Literal
 
 from rackstream.errors import InvalidInput
@@ -15,7 +16,9 @@ from rackstream.features.share_loans import commands as share_loans
 from rackstream.features.shares.commands import shares as share_commands
 from rackstream.features.trades import commands as trades
 from rackstream.features.votes import commands as votes
+from rackstream.formatting import UNIT
 from rackstream.kit.cli.options import IDS, LOAN_RANKS
+from rackstream.kit.cli.run import Run
 from rackstream.library import values
 from rackstream.library.orders import Order
 from rackstream.library.results import Proposal
@@ -81,7 +84,12 @@ class InvestingVerbs:
         taker: AccountName | None = None,
         again: bool = False,
     ) -> Order:
-        """Sell shares, by number or by amount in `dollars`. With `price`, post an offer instead."""
+        """Sell shares, by number or by amount in `dollars`. With `price`, post an offer instead.
+
+        `shares="all"` sells all that you have not pledged.
+        """
+        if str(shares).lower() == "all":
+            shares = self._free_shares(cluster_id)
         terms = self._trade_terms(
             cluster_id,
             shares=shares,
@@ -93,6 +101,22 @@ class InvestingVerbs:
             again=again,
         )
         return self._runner.order(trades.sell, **terms)
+
+    @keywords()
+    def cancel(self, offer: OfferName) -> Order:
+        """Withdraw the rest of your offer to buy or sell shares."""
+        return self._runner.order(trades.cancel, values.identifier("offer", offer))
+
+    def _free_shares(self, cluster: ClusterName) -> Decimal:
+        cluster_id = self._runner.cluster_id(cluster)
+
+        async def read(run: Run) -> int:
+            account = await (await run.platform.share(cluster_id)).account_state(run.address)
+            return account.balance - account.encumbered
+
+        if (units := self._runner.fetch(read)) <= 0:
+            raise InvalidInput(f"you have no unpledged shares of cluster {cluster_id}", value=0)
+        return Decimal(units) / UNIT
 
     def _trade_terms(self, cluster_id: ClusterName, **given: object) -> trades.TradeTerms:
         return trades.TradeTerms(

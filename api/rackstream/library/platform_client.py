@@ -55,9 +55,9 @@ class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, ShortcutVerbs
     @cached_property
     def web3(self) -> Web3:
         """The `Web3` that was given to `connect`, or a new one for the connection's first node."""
-        from web3 import Web3
+        from rackstream.library.named_reverts import NamingWeb3
 
-        return self._web3 or Web3(Web3.HTTPProvider(self._runner.connection.urls[0]))
+        return self._web3 or NamingWeb3(NamingWeb3.HTTPProvider(self._runner.connection.urls[0]))
 
     @values.keywords()
     def contract(

@@ -170,6 +170,8 @@ def share_of_time(name: str, value: object) -> Fraction:
 
 def identifier(name: str, value: object) -> str:
     """Convert an offer or a proposal, or its id, to that id."""
+    # The outcome of posting an offer has the id among its details.
+    value = getattr(value, "details", value)
     if isinstance(value, Mapping):
         keys = ("id",) if name == "proposal" else ("offer_id", "offerId")
         value = next((value[key] for key in keys if key in dict(value)), value)

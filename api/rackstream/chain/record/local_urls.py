@@ -19,11 +19,12 @@ FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.urls"
 
 @dataclass(frozen=True)
 class LocalUrls:
-    """The URLs of the chain and the reporters, and the command that starts the system again."""
+    """The URLs of chain, reporters and gateway, and the command that starts the system again."""
 
     chain: str
     reporters: list[str]
     command: str
+    gateway: str | None = None
 
 
 def save(records: Path, urls: LocalUrls) -> None:

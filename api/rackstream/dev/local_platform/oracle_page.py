@@ -52,6 +52,7 @@ _READING: Final = {
         "utilisation": _SHARE | {"description": "The share of the hour in which it was busy."},
         "watts": {"type": "number", "minimum": 0, "description": "Its mean power over the hour."},
         "up": {"type": "boolean", "description": "`false` is downtime, and needs no other field."},
+        "epoch": {"type": "integer", "description": "The hour since 1970. It makes a retry safe."},
     },
 }
 _BODY: Final = request_body(

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from collections.abc import Callable
 from contextlib import suppress
 
 from pydantic import Field
+from pydantic_core import from_json, to_json
 
 from rackstream.agent.sources.push import parse_readings
 from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import parse_uint
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.errors import Conflict, KeyRefused
+from rackstream.errors import Conflict, Incoherent, KeyRefused
 from rackstream.features.shortcuts.hours import (
     GpuHour,
     SimulatedAgent,
@@ -20,7 +23,7 @@ from rackstream.features.shortcuts.hours import (
 )
 from rackstream.formatting import counted, utc
 from rackstream.schemas import Model
-from rackstream.types import Epoch
+from rackstream.types import UINT32_MAX, Epoch
 
 
 class ReportedHour(Model):
@@ -51,7 +54,19 @@ async def report_readings(
             epoch = max(epoch, own_epoch)
     if not clusters:
         raise Conflict("there is no live cluster with simulated GPUs: create_cluster makes one")
+    wanted, body = _split_epoch(body)
     readings = parse_readings(body, max_watts)
+    if wanted is not None and wanted != epoch:
+        firsts = [(await platform.cluster(gpus.cluster_id)).first_epoch for gpus in clusters]
+        if not min(firsts) <= wanted < epoch:
+            raise Conflict(
+                f"epoch is {wanted}, but the next one is {epoch}", value=wanted, limit=epoch
+            )
+        await agent.finish([gpus.cluster_id for gpus in clusters], wanted)
+        repeat = f"This hour was already reported, so nothing changed. The next epoch is {epoch}."
+        return ReportedHour(
+            gpus=len(readings), epoch=wanted, hour=utc(epoch_start(wanted)), warnings=[repeat]
+        )
     hours = {
         name: GpuHour(pushed.uptime, pushed.utilisation, pushed.watts)
         for name, pushed in readings.items()
@@ -70,3 +85,18 @@ async def report_readings(
         warnings.append(window)
     start = utc(epoch_start(epoch))
     return ReportedHour(gpus=len(readings), epoch=epoch, hour=start, warnings=warnings)
+
+
+def _split_epoch(body: bytes) -> tuple[Epoch | None, bytes]:
+    """Take the optional field `epoch` out of the readings. A real agent has no such field."""
+    try:
+        document = from_json(body.removeprefix(BOM_UTF8))
+    except ValueError:
+        # `parse_readings` explains the error.
+        return None, body
+    entries = document if isinstance(document, list) else [document]
+    dated = [entry for entry in entries if isinstance(entry, dict) and "epoch" in entry]
+    epochs = {parse_uint(entry.pop("epoch"), "epoch", UINT32_MAX) for entry in dated}
+    if len(epochs) > 1:
+        raise Incoherent("a post covers one hour: give all its readings the same epoch")
+    return (Epoch(epochs.pop()), to_json(document)) if epochs else (None, body)

@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -167,6 +168,8 @@ class LocalSystem:
         answer = self._on_chain(sell)
         with self._replace("gateway").starting_gateway(gateway, self._web):
             self._gateway = gateway
+        if urls := local_urls.load(self._folder.records):
+            local_urls.save(self._folder.records, replace(urls, gateway=gateway.url))
         if "pages" in self._running:
             self.start_pages()
         return answer

@@ -32,17 +32,19 @@ DAY_LIMITS: Final = (1, 366)
     "gateways",
     metavar="URL",
     multiple=True,
-    help="A gateway to ask, besides those that the operator has announced. Repeatable.",
+    help="A gateway to ask, besides the announced ones and this machine's. Repeatable.",
 )
 async def show_sales(run: Run, cluster_id: int, days: int, gateways: Sequence[str]) -> None:
     """Show the requests, tokens and dollars that a cluster has sold, by day and model."""
     from rackstream.features.income.reader import newest_block
     from rackstream.features.platform.joining import directory_of
+    from rackstream.features.sales import own_gateways
     from rackstream.features.sales.reader import SalesReader
     from rackstream.features.sales.schemas import sales_answer
     from rackstream.features.sales.tables import sales_tables
 
-    reader = SalesReader(run.platform, directory_of(run.platform, run.connection), gateways)
+    urls = [*gateways, *own_gateways.running(run.platform, cluster_id)]
+    reader = SalesReader(run.platform, directory_of(run.platform, run.connection), urls)
     found = await reader.read(await newest_block(run.platform), cluster_id, days)
     run.show(sales_answer(found), *sales_tables(found))
     for warning in found.warnings:

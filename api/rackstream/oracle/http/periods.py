@@ -39,9 +39,17 @@ Moment = Annotated[
 """A Unix second, an epoch or an ISO 8601 time. It is converted to a Unix second."""
 
 
-def default_start(end: int, first_epoch: int) -> int:
-    """Begin a day before `end`, but not before the cluster's first measured hour."""
-    start = max(end - SECONDS_A_DAY, 0) // EPOCH_SECONDS * EPOCH_SECONDS
+def end_of(start: int | None, end: int | None, hours: int | None, *, now: int) -> int:
+    if end is not None:
+        is_one_epoch = end == start and end % EPOCH_SECONDS == 0
+        return end + EPOCH_SECONDS if is_one_epoch else end
+    return now if start is None or hours is None else start + hours * EPOCH_SECONDS
+
+
+def default_start(end: int, first_epoch: int, hours: int | None = None) -> int:
+    """Begin on the hour, `hours` or a day before `end`, but not before the first measured hour."""
+    seconds = hours * EPOCH_SECONDS if hours else SECONDS_A_DAY
+    start = max(end - seconds, 0) // EPOCH_SECONDS * EPOCH_SECONDS
     first = first_epoch * EPOCH_SECONDS
     return first if start < first < end else start
 

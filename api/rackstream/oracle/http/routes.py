@@ -149,10 +149,16 @@ async def get_metrics(
     by_gpu: Annotated[
         bool, Query(alias="byGpu", description="List each GPU; GPUs × points ≤ 10,000.")
     ] = False,
+    hours: Annotated[
+        int | None,
+        Query(ge=1, le=UINT32_MAX, description="The period's length, unless both ends are given."),
+    ] = None,
 ) -> schemas.MetricSeries:
     """Returns a cluster's metrics as a time series. They are computed from this reporter's samples,
     with the same formulas as reports. GPUs without samples count as down. A series has at most
-    1,000 points, covers at most 31 days, and never extends into the future.
+    1,000 points, covers at most 31 days, and never extends into the future. It leaves out the time
+    before the cluster went live, and after it retired. If `from` and `to` name the same epoch, the
+    series covers that hour.
 
     If `from` and `step` are multiples of 300, finished hours come from stored sums. All other time
     is computed from raw samples. If that would take over 500,000 samples, only the hours with
@@ -160,11 +166,10 @@ async def get_metrics(
     samples: its metrics on chain are spread evenly over it.
     """
     series = reporter_of(request).time_series
-    if to is None:
-        to = series.clock.now()
+    cluster = await series.watch.cluster(ClusterId(cluster_id))
+    to = periods.end_of(from_, to, hours, now=series.clock.now())
     if from_ is None:
-        cluster = await series.watch.cluster(ClusterId(cluster_id))
-        from_ = periods.default_start(to, cluster.first_epoch)
+        from_ = periods.default_start(to, cluster.first_epoch, hours)
     step = step or periods.default_step(from_, to)
     points = await series.points(ClusterId(cluster_id), from_, to, step, by_gpu=by_gpu)
     return responses.series(ClusterId(cluster_id), start=from_, end=to, step=step, points=points)

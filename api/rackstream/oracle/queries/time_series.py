@@ -35,7 +35,7 @@ from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.posted_reports import ReportStore
 from rackstream.store.samples.batches import BatchStore
 from rackstream.store.samples.closed_shards import ClosedShardStore
-from rackstream.types import BPS, UINT32_MAX, ClusterId, Epoch, GpuId
+from rackstream.types import BPS, EPOCH_SECONDS, UINT32_MAX, ClusterId, Epoch, GpuId
 
 MAX_POINTS: Final = 1_000
 MIN_STEP_SECONDS: Final = 60
@@ -87,13 +87,21 @@ class TimeSeries:
         or Oversized. Also raises UnknownCluster, GpuSetUnknown or Unavailable.
         """
         self._check(start, end, step)
-        await self.watch.cluster(cluster_id)
+        cluster = await self.watch.cluster(cluster_id)
         end = min(end, self.clock.now())
         if end <= start:
             return []
+        live_from = cluster.first_epoch * EPOCH_SECONDS
+        live_until = (cluster.last_epoch + 1) * EPOCH_SECONDS if cluster.last_epoch else end
+        measured_from = start
+        if live_from < end and start < live_until:
+            # Time before going live and after retiring is not downtime. The steps keep their grid.
+            measured_from = max(start, live_from)
+            start += (measured_from - start) // step * step
+            end = min(end, live_until)
         is_aligned = (start * 1_000) % PERIOD_MS == 0 and (step * 1_000) % PERIOD_MS == 0
         uses_sums = is_aligned and not by_gpu
-        parts = await self._parts(cluster_id, start, end, uses_sums)
+        parts = await self._parts(cluster_id, measured_from, end, uses_sums)
         try:
             stored = await self._batches(cluster_id, parts, step, by_gpu)
         except Oversized:

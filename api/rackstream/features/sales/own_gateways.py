@@ -1,0 +1,38 @@
+"""Finds the gateways on this machine, which have no public URL to announce."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from rackstream.atomic_files import write_atomically
+from rackstream.chain.platform import Platform
+from rackstream.chain.record import directory, local_urls
+from rackstream.errors import ConfigurationError
+from rackstream.kit.local_node import has_shortcuts
+from rackstream.kit.processes import is_answering
+
+
+def remember(platform: Platform, cluster_id: int, url: str) -> None:
+    """Note the URL of the gateway of `rackstream serve`, for this user's commands."""
+    path = _path(platform, cluster_id)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_atomically(path, url.encode())
+
+
+def running(platform: Platform, cluster_id: int) -> list[str]:
+    """List the URLs of the gateways of `serve` and `local` that answer now."""
+    urls = []
+    with suppress(OSError):
+        urls.append(_path(platform, cluster_id).read_text())
+    # A record that came from a URL has no folder.
+    with suppress(ConfigurationError):
+        local = local_urls.load(platform.own_directory()) if has_shortcuts(platform) else None
+        if local and local.gateway:
+            urls.append(local.gateway)
+    return [url for url in urls if is_answering(f"{url}/livez")]
+
+
+def _path(platform: Platform, cluster_id: int) -> Path:
+    announcements = directory.path_of(platform.chain_id, platform.oracle.address)
+    return announcements.with_suffix(f".{cluster_id}.gateway")
