@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final
 
@@ -33,7 +34,7 @@ from rackstream.library import values
 from rackstream.library.investing import CLAIM_ONE_CLUSTER
 from rackstream.library.orders import Order
 from rackstream.library.results import Printout
-from rackstream.library.values import Amount, ClusterName, Time
+from rackstream.library.values import Amount, ClusterName, OfferName, Time
 from rackstream.redaction import host_of
 
 _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
@@ -63,11 +64,17 @@ class InvestorConsole(VerbConsole):
     ) -> object:
         return self._reading().portfolio(self._address(who), currency, rates)
 
+    @declare_verb("balance()")
+    def balance(self, who: object = None) -> object:
+        return self._reading().balance(self._address(who))
+
+    returns = reading_verb("returns(1)")
+
     @declare_verb("notices()")
     def notices(self, who: object = None) -> object:
         return self._reading().notices(self._address(who))
 
-    @declare_verb("buy('RACK1', '$500')")
+    @declare_verb("buy(1, '$500')")
     def buy(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
@@ -79,9 +86,13 @@ class InvestorConsole(VerbConsole):
     def sell(
         self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
     ) -> Order:
-        """Sell to the best offers. `amount` is a number of shares, or dollars such as '$500'. With
-        `price`, post your own offer instead."""
+        """Sell to the best offers. `amount` is a number of shares, 'all', or dollars such as
+        '$500'. With `price`, post your own offer instead."""
         return self._signing(who).sell(cluster_id, **_shares_or_dollars(amount), **options)
+
+    @declare_verb("cancel('0x…offer')")
+    def cancel(self, offer: OfferName, who: object = None) -> Order:
+        return self._signing(who).cancel(offer)
 
     @declare_verb("subscribe(3, 100)")
     def subscribe(
@@ -121,7 +132,7 @@ class InvestorConsole(VerbConsole):
         *,
         cluster: ClusterName | None = None,
         yes: bool = True,
-    ) -> None:
+    ) -> Printout:
         """Pay an account all its claimable income, proceeds, loan payments and refunds.
 
         `sender` pays the gas. By default that is the account itself, if ape has its key. Otherwise,
@@ -133,9 +144,9 @@ class InvestorConsole(VerbConsole):
         except (InvalidInput, NotFound) as error:
             raise InvalidInput(f"{error.message}. {CLAIM_ONE_CLUSTER}") from None
         platform = self._signing(sender_for(who, owner, sender))
-        send_order(platform.claim(owner, cluster=cluster), asks=not yes)
+        return send_order(platform.claim(owner, cluster=cluster), asks=not yes)
 
-    @declare_verb("transfer('RACK1', 'TEST::2', 100)")
+    @declare_verb("transfer(1, 'TEST::2', 100)")
     def transfer(
         self,
         cluster_id: ClusterName,
@@ -184,9 +195,15 @@ class InvestorConsole(VerbConsole):
         self._print(str(printout))
         return printout
 
+    @declare_verb("sell_cluster('MINE', 40000)")
+    def sell_cluster(self, cluster_id: ClusterName, dollars: Amount) -> Printout:
+        sale = self._reading().sell_cluster(cluster_id, dollars)
+        self._print(str(sale))
+        return sale.printout
+
     @declare_verb("advance(days=2)")
-    def advance(self, **period: float) -> None:
-        self._reading().advance(**period)
+    def advance(self, length: timedelta | None = None, **period: float) -> None:
+        self._reading().advance(length, **period)
 
     @declare_verb("fund('TEST::4')")
     def fund(self, who: object = None, dollars: Amount = 10_000) -> None:
@@ -195,6 +212,7 @@ class InvestorConsole(VerbConsole):
     # -- clusters and income -----------------------------------------------------------------------
 
     cluster = reading_verb("cluster(1)")
+    contract = reading_verb("contract('ClusterShare', 1)")
 
     @declare_verb("outlook(1, rent_change=-15)")
     def outlook(self, cluster_id: ClusterName, **own: Any) -> object:
@@ -453,7 +471,8 @@ class InvestorConsole(VerbConsole):
             return
         table = table_of("Verbs", "example", "what it does")
         for name, example in EXAMPLES.items():
-            table.add_row(example, getattr(self, name).__doc__.partition("\n")[0])
+            summary, _, _ = getattr(self, name).__doc__.partition("\n\n")
+            table.add_row(example, " ".join(summary.split()))
         self._output.print(table)
         self._print("Replace '0x…' by an address or an alias. `who=` names another account.")
         self._print("Verbs that read return data: pandas.DataFrame(clusters()) works.")

@@ -1,6 +1,6 @@
 """Turns methods into the console's verbs, and connects them to the chain.
 
-A verb prints its result. Read-only verbs also return it as plain data (`results.py`). On an
+A verb prints its result. It also returns the result as plain data (`results.py`). On an
 expected error, a verb prints a message without a traceback, and returns None. The chain may be
 reset while the console is open, so each verb first checks the deployment record against it.
 """
@@ -16,6 +16,7 @@ from typing import Any, Final, ParamSpec
 
 import click
 from rich.console import Console
+from web3.contract import Contract
 
 from rackstream.chain.record.verification import OtherLocalChain
 from rackstream.console import local_network
@@ -91,7 +92,7 @@ class VerbConsole:
         self._account = account
         self._opened = ExitStack()
 
-    def verbs(self) -> Mapping[str, Callable[..., Rows | Record | None]]:
+    def verbs(self) -> Mapping[str, Callable[..., Rows | Record | Contract | None]]:
         """Return the console's functions by name."""
         return {name: self._as_verb(getattr(self, name)) for name in EXAMPLES}
 
@@ -119,14 +120,16 @@ class VerbConsole:
     def _id(self, cluster: ClusterName) -> int:
         return self._runner().cluster_id(cluster)
 
-    def _as_verb(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
+    def _as_verb(
+        self, method: Callable[..., Any]
+    ) -> Callable[..., Rows | Record | Contract | None]:
         """Wrap a method as a verb, which sends orders, returns plain data, and prints errors."""
         parameters = inspect.signature(method).parameters
         has_own_yes = "yes" in parameters
         aliases = values.cluster_alias(parameters)
 
         @wraps(method)
-        def verb(*arguments: object, **options: object) -> Rows | Record | None:
+        def verb(*arguments: object, **options: object) -> Rows | Record | Contract | None:
             yes = has_own_yes or options.pop("yes", False)
             options = {aliases.get(name, name): value for name, value in options.items()}
             try:
@@ -134,9 +137,10 @@ class VerbConsole:
                     found = method(*arguments, **options)
                     if isinstance(found, Order):
                         may_ask = method.__name__ in _ALWAYS_ASK or is_at_terminal()
-                        send_order(found, asks=may_ask and not yes)
-                    elif found is not None:
-                        return result_of(found if isinstance(found, Printout) else found.printout)
+                        found = send_order(found, asks=may_ask and not yes)
+                    if isinstance(found, Contract | None):
+                        return found
+                    return result_of(found if isinstance(found, Printout) else found.printout)
             except UnknownCluster as error:
                 self._print(f"{error.message}: clusters() lists all clusters", "red")
             except OtherLocalChain as error:
@@ -158,11 +162,12 @@ class VerbConsole:
         self._output.print(text, style=style, markup=False, highlight=False, soft_wrap=True)
 
 
-def send_order(order: Order, *, asks: bool) -> None:
+def send_order(order: Order, *, asks: bool) -> Printout:
     """Send an order whose terms were already printed. If `asks` is true, ask the user first."""
-    while order.transactions:
-        if asks:
+    while True:
+        if asks and order.transactions:
             ask_to_sign()
         with suppress(NewTerms):
-            order.send()
-            return
+            outcome = order.send()
+            details = {**outcome.details, "transactions": list(outcome.transactions)}
+            return Printout(details, outcome.messages)

@@ -16,6 +16,7 @@ from rackstream.features.outlooks import cluster_commands as clusters
 from rackstream.features.outlooks.commands import show_outlook
 from rackstream.features.parties.commands import list_parties
 from rackstream.features.portfolios import commands as portfolios
+from rackstream.features.portfolios.returns.commands import show_returns
 from rackstream.features.sales.commands import DAY_LIMITS, DAYS_SHOWN, show_sales
 from rackstream.features.share_loans import commands as share_loans
 from rackstream.features.shares.commands import pledges
@@ -60,6 +61,15 @@ class ReadingVerbs:
     def history(self, cluster_id: ClusterName) -> results.History:
         """Read a cluster's income, availability, rent and debt by month, and its outages."""
         return results.History.read(self._read(show_history, cluster_id))
+
+    @keywords()
+    def returns(self, cluster_id: ClusterName, owner: AccountName | None = None) -> results.Returns:
+        """Each holder's and lender's annual return (IRR), with the cash flows behind it.
+
+        `owner` limits the work to one account.
+        """
+        only = optional(values.address, "owner", owner)
+        return results.Returns.read(self._read(show_returns, cluster_id, owner=only))
 
     @keywords()
     def parties(self, cluster_id: ClusterName) -> Rows[results.Party]:
@@ -223,6 +233,12 @@ class ReadingVerbs:
             layout=None,
         )
         return results.Portfolio.read(found)
+
+    @keywords()
+    def balance(self, owner: AccountName | None = None) -> results.Balance:
+        """The dollars in an account's wallet, and its open offers to buy or sell shares."""
+        found = self._runner.read(portfolios.show_balance, optional(values.address, "owner", owner))
+        return results.Balance.read(found)
 
     @keywords()
     def notices(self, owner: AccountName | None = None) -> Rows[results.Notice]:

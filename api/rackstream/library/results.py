@@ -25,6 +25,7 @@ from rackstream.features.notices.schemas import ListedNotice, ListedProtection
 from rackstream.features.offerings.schemas import ListedOffering, OfferingAnswer
 from rackstream.features.outlooks.schemas import DeliveryAnswer, OutlookAnswer, PayersAnswer
 from rackstream.features.parties.schemas import ListedParty
+from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
 from rackstream.features.portfolios.schemas import (
     ListedEntry,
     ListedPosition,
@@ -272,7 +273,18 @@ class History(Result, HistoryFields):
     rows: list[Month]
 
 
-class Portfolio(Result, PortfolioAnswer):
+class Returns(Result, ReturnsAnswer):
+    """A cluster's investors as `rows`, and their dated `flows`. Both go into `pandas.DataFrame`."""
+
+
+class Balance(Result):
+    """The dollars in a wallet, and its open offers."""
+
+    balance_usd6: int
+    offers: list[ShareOffer]
+
+
+class Portfolio(Balance, PortfolioAnswer):
     valuation: ValuationAnswer
     notices: list[ListedNotice]
     total: PositionAmounts

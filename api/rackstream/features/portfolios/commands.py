@@ -48,6 +48,7 @@ async def view(
     from rackstream.features.portfolios import schemas, tables
     from rackstream.features.portfolios.rate_file import find_rates
     from rackstream.features.portfolios.reader import PortfolioReader
+    from rackstream.features.portfolios.wallet import WalletState
     from rackstream.features.share_loans.reader.collateral import read_collateral
     from rackstream.features.share_loans.tables import collateral_table
     from rackstream.kit.cli.json_output import plain
@@ -85,7 +86,20 @@ async def view(
         "trades": held.trades,
         "leases": [listed_lease(now, lease) for lease in account.leases],
     }
-    run.show(document, *map(str, notices), *parts)
+    wallet = await WalletState.read(reader.accounts, owner, at.block)
+    run.show(document | wallet.document, *map(str, notices), *parts, *wallet.parts)
+
+
+@portfolio.reads("balance", has_account=True)
+@click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
+async def show_balance(run: Run, owner: Address | None) -> None:
+    """Show the dollars in a wallet, and its open offers. Default: your account."""
+    from rackstream.features.portfolios.account import AccountReader
+    from rackstream.features.portfolios.wallet import WalletState
+
+    block = await run.platform.client.block()
+    wallet = await WalletState.read(AccountReader(run.platform), owner or run.address, block)
+    run.show(wallet.document, *wallet.parts)
 
 
 @portfolio.reads("notices", has_account=True)
