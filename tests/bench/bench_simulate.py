@@ -2,6 +2,8 @@
 
 import time
 
+import psutil
+
 import rackstream
 from tests.bench.tables import Aim, Table, publish
 
@@ -52,4 +54,36 @@ def test_simulate__a_year__is_measured(tmp_path):
         Aim("a year takes at most 15 months' time", growth <= 15, f"{growth:.1f}"),
         Aim("skipping a year is no slower", skipping <= 1, f"{skipping:.2f}"),
         Aim("under 1 GB of disk", megabytes < 1_000, f"{megabytes:.0f} MB"),
+    )
+
+
+def memory_mb():
+    """The resident memory of this program and of all that it has started, except PostgreSQL."""
+    own = psutil.Process()
+    return sum(part.memory_info().rss for part in (own, *own.children(recursive=True))) / 10**6
+
+
+def test_simulate__five_years_of_a_financed_cluster__cost_in_proportion():
+    loan = {"lender": "TEST::3", "dollars": 125_000, "rate": "11%", "months": 60}
+    deal = {"holders": {"TEST::1": 750}, "share_price": 100, "loans": [loan]}
+    seconds = {}
+    megabytes = {}
+    for years in (1, 5):
+        with rackstream.local(quiet=True, long_run=True) as platform:
+            platform.create_cluster("SPV", "SPV", gpus=8, model="H100", **deal).send()
+            began = time.perf_counter()
+            platform.simulate(1, 365 * years, rent=2.10, **HOUR)
+            seconds[years] = time.perf_counter() - began
+            megabytes[years] = memory_mb()
+
+    growth = seconds[5] / seconds[1]
+    publish(
+        "simulate-years",
+        Table(
+            "A financed cluster on local(long_run=True)",
+            ["years", "seconds", "MB at the end"],
+            [[str(years), f"{seconds[years]:.1f}", f"{megabytes[years]:.0f}"] for years in seconds],
+        ),
+        Aim("five years take at most 7 times one year", growth <= 7, f"{growth:.1f}"),
+        Aim("under 1.5 GB of memory", megabytes[5] < 1_500, f"{megabytes[5]:.0f} MB"),
     )

@@ -167,6 +167,17 @@ def test_demo__installed__ends_well_in_an_empty_folder(full):
     assert [path.name for path in full.folder.iterdir()] == ["out"]
 
 
+def test_example__five_years_cut_to_two_months__runs_from_the_wheel(full):
+    # All five years take a minute, and run in the benchmark.
+    program = (PACKAGE.parents[1] / "examples/five_years.py").read_text()
+    done = full.run("python", "-c", program.replace("1825", "60").replace("40_000", "190_000"))
+
+    assert done.returncode == 0, done.stderr
+    assert re.search(r"TEST::3 . lender . \$125,000.00 .* 11.6%", done.stdout)
+    assert (full.folder / "five_years.png").stat().st_size
+    (full.folder / "five_years.png").unlink()
+
+
 def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp_path):
     import anthropic
 

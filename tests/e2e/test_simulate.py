@@ -2,12 +2,10 @@
 
 import os
 import random
-import re
 import shlex
 import signal
 from datetime import timedelta
 from fractions import Fraction
-from pathlib import Path
 
 import httpx
 import numpy as np
@@ -19,49 +17,10 @@ import rackstream
 from rackstream.chain.client import ChainClient
 from rackstream.cli.root import rackstream as command
 from rackstream.errors import InvalidInput
-from rackstream.features.shortcuts.hours import AGENT
 from tests.compatibility.stored import get, until
 
 RACK = {"gpus": 8, "model": "H100", "holders": {"TEST::1": 600, "TEST::2": 400}}
 DAY_SECONDS = 8 * 86_400
-
-OFFERING = """
-name = "Financed"
-symbol = "F"
-authorisedShares = "1500"
-
-[spec]
-gpuModel = "H100-SXM5-80GB"
-region = "eu-north-1"
-gpuCount = 8
-maxPower = "700 W"
-idlePower = "90 W"
-pue = 1.3
-tariff = "$0.10/kWh"
-contractedRate = "$0.25/GPU-hour"
-reserveShare = "10%"
-reserveTarget = "$60,000"
-life = "5 years"
-pricePaid = "$250,000"
-
-[offering]
-price = "$100"
-softCap = 1000
-hardCap = 1500
-closesAt = "{closes}"
-deliverBy = "{deadline}"
-onOrder = "50%"
-acceptanceTest = "12 hours"
-payee = "0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65"
-prospectus = "prospectus.pdf"
-operator = "0x9965507D1a55bcC2695C58ba16FB37d819B0A4dc"
-transferAgent = "0x976EA74026E726554dB657fA54763abd0C3a0aa9"
-
-[[loans]]
-rank = 1
-maxPrincipal = "$150,000"
-maxRate = "12%"
-"""
 
 
 @pytest.fixture(scope="module")
@@ -85,39 +44,10 @@ def run(platform, line):
 
 
 @pytest.fixture
-def financed(started, tmp_path, monkeypatch):
+def financed(started):
     """A platform whose cluster F was bought by an offering, and owes TEST::3 $100,000 at 12 %."""
-    monkeypatch.chdir(tmp_path)
-    today = started.advance(seconds=1).date()
-    deadline = today + timedelta(days=90)
-    terms = OFFERING.format(closes=today + timedelta(days=4), deadline=deadline)
-    Path("cluster.toml").write_text(terms)
-    Path("prospectus.pdf").write_text("Eight GPUs.")
-    run(started, "offering create --file cluster.toml --sponsor TEST::8 --trustee TEST::7 --yes")
-    run(started, "offering finalize F --file cluster.toml --account TEST::8 --yes")
-    run(started, "offering create --file cluster.toml --yes")
-    started.fund("TEST::1", 150_000)
-    started.as_account("TEST::1").subscribe("F", 1_500).send()
-    started.advance(days=4)
-    run(started, "offering allot F --yes")
-
-    uuids = [f"GPU-00000000-0000-0000-0000-00000000000{gpu}" for gpu in range(8)]
-    Path("uuids.txt").write_text("\n".join(uuids))
-    CliRunner().invoke(command, f"agent manifest --cluster 1 --agent {AGENT} --list uuids.txt")
-    as_trustee = f"--gpus gpus.json --reporter {started.urls['reporter']} --account TEST::7 --yes"
-    run(started, f"cluster spec schedule F {as_trustee}")
-    started.advance(hours=2)
-    run(started, f"cluster go-live F --certificate delivery-note {as_trustee}")
-    started.simulate("F", 1, rent=5)
-    run(started, "offering pay-supplier F --yes")
-
-    loan = f"--principal 100000 --rate-bps 1200 --periods 36 --lend-until {deadline}"
-    proposed = run(started, f"loan propose F {loan} --payee TEST::4 --account TEST::8 --yes")
-    call = re.search(r"call (0x\w+)", proposed)[1]
-    run(started, f"consent approve F {call} --account TEST::7 --yes")
-    run(started, f"consent execute F {call} --yes")
-    started.fund("TEST::3", 100_000)
-    started.as_account("TEST::3").lend("F", 100_000).send()
+    loan = {"lender": "TEST::3", "dollars": 100_000, "rate": "12%", "months": 36}
+    started.create_cluster("Financed", "F", **RACK, share_price=150, loans=[loan]).send()
     yield started
     started.reset()
 
@@ -151,7 +81,7 @@ def test_simulate__random_days__pays_exactly_and_everything_agrees_after_a_resta
         assert int(get(f"{pages}/v1/clusters/1")["receivedUsd6"]) == result.income_usd6
 
         assert platform.report_hour("A", uptime="50%") == result.end
-        now = platform.advance(days=5)
+        now = platform.advance(timedelta(days=5))
         hours = platform.uptime("A", hours=121).hours
         assert [hour.uptime for hour in hours] == [*[0] * 120, 0.5]
         platform.as_account("TEST::2").transfer("A", "TEST::1", 400).send()
@@ -216,7 +146,54 @@ def test_simulate__loan__is_paid_by_its_schedule_and_defaults_in_a_long_outage(f
     assert 0 <= month.lenders_usd6 - paid["amountUsd6"] <= 1
 
     outage = financed.simulate("F", 62, uptime=0, rent=5)
-    assert outage.warnings == ["Loan 1 is in default, so its lenders can auction the GPUs."]
+    assert outage.warnings == [
+        f"Loan 1 defaulted in the 24 hours before {outage.default_began:%F %R} UTC.",
+        "Loan 1 is in default, so its lenders can auction the GPUs.",
+    ]
+
+
+def test_simulate__leased_gpus__warns_only_of_hours_that_are_sold_twice(platform):
+    run(platform, "lease offer A --gpus 4 --price 2 --hours 200 --yes")
+    platform.fund("TEST::4")
+    platform.as_account("TEST::4").rent(platform.leases().offers[0], 4, 100).send()
+
+    assert "twice" not in str(platform.simulate("A", 1, utilisation=0.5, rent=2))
+    assert "48 leased GPU-hours" in str(platform.simulate("A", 1, utilisation=0.75, rent=2))
+
+
+def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
+    gateway = platform.start_gateway("A")
+    question = {"model": gateway.models[0], "messages": [{"role": "user", "content": "Hi"}]}
+    headers = {"Authorization": f"Bearer {gateway.api_key}"}
+    url = f"{gateway.base_url}/chat/completions"
+    httpx.post(url, json=question, headers=headers, timeout=60).raise_for_status()
+
+    def sold():
+        return [(row.source, row.model, row.requests) for row in platform.sales("A").rows]
+
+    until(lambda: sold() == [("gateway", gateway.models[0], 1)], "the gateway's sale")
+
+
+def test_readings__retried_with_their_epoch__count_once_and_earlier_time_is_no_downtime(platform):
+    def post(**fields):
+        reading = {"gpu": "*", "uptime": 0.9, "utilisation": 0.5, "watts": 300, **fields}
+        return httpx.post(platform.urls["readings"], json=reading, timeout=120)
+
+    def points(query):
+        found = get(f"{platform.urls['reporter']}/v1/clusters/A/metrics?{query}&step=86400")
+        return [(part["contractedGpuSeconds"], part["availabilityBps"]) for part in found["points"]]
+
+    first = post().json()["epoch"]
+    assert [post(epoch=first + 1).json()["epoch"] for _ in range(2)] == [first + 1] * 2
+    assert post(epoch=first + 5).json()["limit"] == first + 2
+
+    assert points(f"from={first - 22}&to={first + 2}") == [(57_600, 9_000)]
+    for one_hour in (
+        f"from={first}&to={first}",
+        f"from={first}&hours=1",
+        f"to={first + 2}&hours=1",
+    ):
+        assert points(one_hour) == [(28_800, 9_000)]
 
 
 def test_simulate__one_bad_value__changes_nothing(platform):

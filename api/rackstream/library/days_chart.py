@@ -42,7 +42,7 @@ def draw(chart: Chart, path: Path) -> None:
     """Raises ConfigurationError if the file cannot be written."""
     figure = Figure(figsize=(10, 5.6), dpi=110, layout="constrained")
     has_debt = any(day.get("debt_usd6") for day in chart.days)
-    heights = (1, 3, 2) if has_debt else (2, 3)
+    heights = (3, 6, 4) if has_debt else (2, 3)
     panels = figure.subplots(len(heights), sharex=True, height_ratios=heights)
     time, money = panels[:2]
     _draw_time(time, chart)

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from rackstream.features.shortcuts.selling import SoldBy
-from rackstream.formatting import counted, dollars
+from rackstream.formatting import add_up_in_cents, counted, dollars
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.results import Printout
 from rackstream.schemas import BigInteger, Model
@@ -50,10 +50,11 @@ class SoldCluster(Model):
     @property
     def printout(self) -> Printout:
         how = _HOW[self.sold_by]
+        parts = add_up_in_cents([self.lenders_usd6, self.operator_usd6, self.holders_usd6])
+        lenders, operator, holders = map(dollars, parts)
         lines = [
             f"Cluster {self.cluster_id} was sold for {dollars(self.price_usd6)} {how}.",
-            f"Lenders got {dollars(self.lenders_usd6)}, the operator {dollars(self.operator_usd6)},"
-            f" and holders {dollars(self.holders_usd6)}.",
+            f"Lenders got {lenders}, the operator {operator}, and holders {holders}.",
         ]
         if self.reserve_usd6:
             lines.append(f"The reserve of {dollars(self.reserve_usd6)} was distributed too.")

@@ -1,0 +1,47 @@
+"""The IRR against pyxirr, an independent implementation."""
+
+import random
+from datetime import date, timedelta
+
+import pytest
+from pyxirr import xirr
+
+from rackstream.domain.revenue.rate_of_return import CashFlow, irr_bps
+
+DAY = 86_400
+
+
+def rate_of(*flows):
+    return irr_bps([CashFlow(day * DAY, usd6) for day, usd6 in flows])
+
+
+@pytest.mark.parametrize("multiple", [0.2, 0.6, 0.99, 1.01, 1.5, 4])
+def test_irr__purchases_income_and_a_sale__agrees_with_pyxirr(multiple):
+    draw = random.Random(multiple)
+    for _ in range(20):
+        days = draw.randrange(365, 3_650)
+        paid = 10 ** draw.randrange(8, 17)
+        flows = [(0, -paid), (draw.randrange(days // 4), -paid), (days, int(paid * multiple))]
+        flows += [(draw.randrange(1, days), int(paid * multiple / 50)) for _ in range(50)]
+        dates = [date(2030, 1, 1) + timedelta(day) for day, _ in flows]
+
+        expected = xirr(dates, [usd6 / paid for _, usd6 in flows])
+
+        assert rate_of(*flows) == pytest.approx(expected * 10_000, abs=0.501)
+
+
+@pytest.mark.parametrize(
+    ("flows", "bps"),
+    [
+        ([(0, -100), (365, 110)], 1_000),
+        ([(0, -100), (90, 100)], 0),
+        ([(0, -100), (89, 110)], None),
+        ([(0, -100), (400, 0)], -10_000),
+        ([(0, -100), (1, 1), (3_650, 0)], -10_000),
+        ([(0, 100), (400, 100)], None),
+        ([(0, -1), (1, 10**9), (400, 0)], None),
+        ([], None),
+    ],
+)
+def test_irr__at_its_edges__is_exact_or_unknown(flows, bps):
+    assert rate_of(*flows) == bps
