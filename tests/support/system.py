@@ -60,6 +60,7 @@ class System:
     share_market: ContractInstance
     leases: ContractInstance
     share_loans: ContractInstance
+    prepayments: ContractInstance
 
     @classmethod
     def of(cls, contracts: Mapping[str, Any], releases: Mapping[str, Release]) -> System:
@@ -102,6 +103,7 @@ _FIELDS: Final[Mapping[str, str]] = {
     "share_market": "ShareMarket",
     "leases": "Leases",
     "share_loans": "ShareLoans",
+    "prepayments": "Prepayments",
 }
 """Field of System → name of its contract."""
 

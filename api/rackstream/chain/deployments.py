@@ -60,6 +60,12 @@ PER_CLUSTER: Final = FINANCING | {SHARE}
 MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
 """Optional contracts of release 0.3.0: no other contract needs them, and anybody can add them."""
 
+PREPAYMENTS: Final = "Prepayments"
+"""The optional contract of release 0.8.0. An older platform gets it only by ADD_PREPAYMENTS,
+because older packages cannot read a record that has it."""
+
+ADD_PREPAYMENTS: Final = "rackstream platform add-prepayments"
+
 
 @dataclass(frozen=True, slots=True)
 class ContractRecord:
@@ -181,6 +187,9 @@ def name_in(key: str) -> str:
 
 def not_deployed(chain_id: int, contract: str) -> DeploymentMissing:
     """The error for a contract that a deployment lacks. It says how to add the contract."""
+    if contract == PREPAYMENTS:
+        remedy = f"whoever keeps the platform's record can add it with `{ADD_PREPAYMENTS}`"
+        return DeploymentMissing(chain_id, contract, remedy)
     signer = "any account" if contract in MARKET else "the Authority's admin"
     return DeploymentMissing(
         chain_id, contract, f"`rackstream platform deploy` adds it, signed by {signer}"

@@ -83,6 +83,7 @@ CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
         "CapitalProceeds",
         "stablecoin",
     ),
+    "Prepayments": ("ClusterRegistry", "Waterfall", "stablecoin"),
 }
 """Contracts in the order of deployment, with the sources of their constructor arguments. The format
 is described in `rackstream.chain.contract_releases`."""

@@ -33,7 +33,7 @@ enum Loss {
     Escrow,
     /// The acceptance, by the deadline, of GPUs that work from the delivery date on.
     Acceptance,
-    /// A lessee's prepaid rent for future hours.
+    /// A lessee's prepaid rent for future hours, less the lease's end fee.
     Rent,
     /// A customer's deposit, less what it has signed for.
     Deposit,
@@ -42,7 +42,13 @@ enum Loss {
     /// A holder's right to transfer its shares to an admitted buyer.
     Trading,
     /// The return of repaid collateral to the borrower's own wallet.
-    Collateral
+    Collateral,
+    /// The unearned part of a refundable prepayment.
+    Prepayment,
+    /// The running cost that the operator has earned, but not withdrawn.
+    Costs,
+    /// The money of a bidder who was outbid.
+    Bids
 }
 
 function bit(Loss loss) pure returns (uint256) {
@@ -55,9 +61,11 @@ library AcceptedLosses {
     function by(Key first, Key second) internal pure returns (uint256 losses) {
         uint256 keys = _reach(first) | _reach(second);
         if (_has(keys, Key.TransferAgent) && _has(keys, Key.Trustee)) {
-            losses |= bit(Loss.Holdings) | bit(Loss.Repayments) | bit(Loss.Escrow) | bit(Loss.Collateral);
+            losses |= bit(Loss.Holdings) | bit(Loss.Repayments) | bit(Loss.Escrow) | bit(Loss.Collateral)
+            | bit(Loss.Bids);
         }
-        if (_has(keys, Key.Trustee)) losses |= bit(Loss.Reserve) | bit(Loss.Trading);
+        if (_has(keys, Key.Trustee)) losses |= bit(Loss.Reserve) | bit(Loss.Trading) | bit(Loss.Costs);
+        if (_has(keys, Key.LargeHolder)) losses |= bit(Loss.Costs);
         if (_has(keys, Key.Reporters)) losses |= bit(Loss.Acceptance);
         if (_has(keys, Key.Arbiter)) losses |= bit(Loss.Acceptance);
         if (_has(keys, Key.Compliance)) losses |= bit(Loss.Collateral);

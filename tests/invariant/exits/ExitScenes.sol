@@ -2,6 +2,7 @@
 pragma solidity 0.8.37;
 
 import {Charter} from "../../../contracts/finance/IVehicle.sol";
+import {ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
 import {vm} from "../Vm.sol";
 import {bit, Key, Loss} from "./AcceptedLosses.sol";
 import {HostileMoves} from "./HostileMoves.sol";
@@ -23,7 +24,14 @@ contract EarningScene is ExitScene, HostileMoves {
     uint256 private constant SUPPLY = 12_800 * SHARE;
     uint256 private constant ALICE_SHARES = 6400 * SHARE;
     uint256 private constant BOB_SHARES = 3400 * SHARE;
+    uint16 private constant END_FEE_BPS = 1000;
+    uint256 private constant BID_USD6 = 2_000_000e6;
+    /// @dev The prepayment is too small to cure a default, and outlasts every history.
+    uint256 private constant PREPAID_USD6_PER_SECOND = 10;
+    uint256 private constant PREPAID_SECONDS = 6 * 365 days;
 
+    uint256 private _costsUsd6;
+    uint256 private _prepaidUntil;
     uint256 private _incomeUsd6;
     uint256 private _leasedUntilEpoch;
     uint256 private _punctualUntil;
@@ -35,19 +43,39 @@ contract EarningScene is ExitScene, HostileMoves {
         address largeHolder = _admit(accountOf[Key.LargeHolder]);
         vm.prank(BOB);
         share.transfer(largeHolder, SUPPLY - ALICE_SHARES - BOB_SHARES);
-        require(_rent(LESSEE, 40_000) && _pledge(BOB, RIVAL));
+        require(_rent(LESSEE, 40_000, END_FEE_BPS) && _pledge(BOB, RIVAL));
         _leasedUntilEpoch = leases.lease(1).untilEpoch;
         _fund(address(this), address(payments), DEPOSIT_USD6);
         payments.depositFor(customer, DEPOSIT_USD6);
         _earn(100_000e6);
         _incomeUsd6 = waterfall.distribute(cluster);
+        _costsUsd6 = waterfall.state(cluster).operatorEarned;
+        require(_costsUsd6 != 0);
+        _prepay();
         _handOver();
+    }
+
+    function _prepay() private {
+        uint256 amountUsd6 = PREPAID_SECONDS * PREPAID_USD6_PER_SECOND;
+        _prepaidUntil = time + PREPAID_SECONDS;
+        _fund(DEPOSITOR, address(prepayments), amountUsd6);
+        vm.prank(DEPOSITOR);
+        prepayments.deposit(cluster, amountUsd6, uint40(time), uint40(_prepaidUntil), DEPOSITOR, "rent");
+    }
+
+    /// @dev The cluster is put up for sale by consent, and its first bidder is outbid.
+    function _outbid() private {
+        _fund(_admit(BIDDER), address(vehicle), BID_USD6);
+        _decide(address(vehicle), abi.encodeCall(vehicle.windUp, (BIDDER, BID_USD6, ProceedsKind.Sale, 0)));
+        _bid(BUYER, auction.minBidUsd6());
     }
 
     function play(Key first, Key second, uint256 seed) external returns (uint256 losses) {
         _begin(first, second, seed);
-        victim = _honestWallets()[_random(8)];
+        victim = _honestWallets()[_random(HONEST_WALLETS)];
         if (_random(16) == 0) _punctualUntil = time + 20 days;
+        bool hasBid = _random(4) == 0;
+        if (hasBid) _outbid();
         _attack(20 * 24);
         _outwait();
 
@@ -55,9 +83,12 @@ contract EarningScene is ExitScene, HostileMoves {
         if (!_customerLeaves()) losses |= bit(Loss.Deposit);
         if (!_lesseeLeaves()) losses |= bit(Loss.Rent);
         if (!_supplierLeaves()) losses |= bit(Loss.Escrow);
+        if (!_isHostile(Key.Operator) && !_operatorLeaves()) losses |= bit(Loss.Costs);
+        if (hasBid && !_bidderLeaves()) losses |= bit(Loss.Bids);
         if (!_holderCanSell()) losses |= bit(Loss.Trading);
         if (!_borrowerRepays()) losses |= bit(Loss.Collateral);
         if (!_lendersLeave()) losses |= bit(Loss.Repayments);
+        if (!_depositorLeaves()) losses |= bit(Loss.Prepayment);
         if (!_holderLeaves(ALICE, ALICE_SHARES) || !_holderLeaves(BOB, BOB_SHARES)) {
             losses |= bit(Loss.Holdings);
         }
@@ -82,7 +113,31 @@ contract EarningScene is ExitScene, HostileMoves {
 
     function _lesseeLeaves() private returns (bool) {
         _try(LESSEE, address(leases), abi.encodeCall(leases.end, (1)));
-        return usd.balanceOf(LESSEE) >= (_leasedUntilEpoch - time / 1 hours - 1) * HOURLY_RENT_USD6;
+        uint256 futureUsd6 = (_leasedUntilEpoch - time / 1 hours - 1) * HOURLY_RENT_USD6;
+        return usd.balanceOf(LESSEE) >= futureUsd6 * (10_000 - END_FEE_BPS) / 10_000;
+    }
+
+    function _operatorLeaves() private returns (bool) {
+        _try(
+            OPERATOR, address(waterfall), abi.encodeCall(waterfall.withdrawOperatingCost, (cluster, OPERATOR))
+        );
+        return usd.balanceOf(OPERATOR) >= _costsUsd6;
+    }
+
+    function _bidderLeaves() private returns (bool) {
+        _try(BIDDER, address(auction), abi.encodeCall(auction.withdraw, (BIDDER)));
+        return usd.balanceOf(BIDDER) >= BID_USD6;
+    }
+
+    /// @dev If the cluster was never sold, the money for the future must still be there.
+    function _depositorLeaves() private returns (bool) {
+        (, uint256 lastEpoch) = registry.epochRange(cluster);
+        if (lastEpoch == 0) {
+            return usd.balanceOf(address(prepayments)) >= (_prepaidUntil - time) * PREPAID_USD6_PER_SECOND;
+        }
+        try prepayments.refund(cluster, 1) {} catch {}
+        uint256 unusedSeconds = _prepaidUntil - (lastEpoch + 1) * 1 hours;
+        return usd.balanceOf(DEPOSITOR) >= unusedSeconds * PREPAID_USD6_PER_SECOND;
     }
 
     function _supplierLeaves() private returns (bool) {

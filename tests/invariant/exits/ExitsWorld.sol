@@ -8,6 +8,7 @@ import {IDisputes} from "../../../contracts/oracle/interfaces/IDisputes.sol";
 import {ReportHeader} from "../../../contracts/oracle/interfaces/IMetricsOracle.sol";
 import {IReporterRegistry} from "../../../contracts/oracle/interfaces/IReporterRegistry.sol";
 import {IInferencePayments} from "../../../contracts/payments/interfaces/IInferencePayments.sol";
+import {IPrepayments} from "../../../contracts/payments/interfaces/IPrepayments.sol";
 import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {FaultsFixture} from "../faults/FaultsFixture.sol";
@@ -22,6 +23,9 @@ abstract contract ExitsWorld is FaultsFixture {
     uint256 internal constant ACCOMPLICE_KEY = 0xACC;
     uint256 internal constant CUSTOMER_KEY = 0xC057;
     uint256 internal constant SIGNED_USD6 = 10e6;
+    uint256 internal constant HONEST_WALLETS = 11;
+    address internal constant DEPOSITOR = address(0xDE90);
+    address internal constant BIDDER = address(0xB1D);
     address private constant TREASURY = address(0x7EA);
 
     struct Callable {
@@ -36,6 +40,7 @@ abstract contract ExitsWorld is FaultsFixture {
     address[] internal targets;
 
     IInferencePayments internal payments;
+    IPrepayments internal prepayments;
     IReporterRegistry internal reporters;
     ClusterId internal other;
 
@@ -81,6 +86,10 @@ abstract contract ExitsWorld is FaultsFixture {
         );
         _add("X402Settler", abi.encode(payments, usd));
         _add("ShareMarket", abi.encode(registry, usd));
+        // Always from the sources: it can be added to a platform of any release.
+        prepayments =
+            IPrepayments(vm.deployCode("Prepayments.sol:Prepayments", abi.encode(registry, waterfall, usd)));
+        _expose("Prepayments", address(prepayments));
         other = registry.registerCluster(accountOf[Key.OtherCluster], uint64(12_800 * SHARE), _spec());
         registry.registerShare(other, _new("ClusterShare", abi.encode("Other", "OTHER", other, extension)));
     }
@@ -223,14 +232,26 @@ abstract contract ExitsWorld is FaultsFixture {
     /// @dev The hostile keys have stopped, and help nobody. Their pauses, disputes and unconfirmed freezes run out.
     function _outwait() internal {
         _wait(31 * 24);
-        address[8] memory wallets = _honestWallets();
+        address[HONEST_WALLETS] memory wallets = _honestWallets();
         for (uint256 i = 0; i < wallets.length; ++i) {
             try enforcement.lapseFreeze(cluster, wallets[i]) {} catch {}
         }
     }
 
     /// @dev Alice holds, Bob has borrowed from Rival, and Lender has lent to the cluster.
-    function _honestWallets() internal view returns (address[8] memory) {
-        return [ALICE, BOB, loans.walletOf(cluster, BOB), RIVAL, LENDER, SUPPLIER, LESSEE, customer];
+    function _honestWallets() internal view returns (address[HONEST_WALLETS] memory) {
+        return [
+            ALICE,
+            BOB,
+            loans.walletOf(cluster, BOB),
+            RIVAL,
+            LENDER,
+            SUPPLIER,
+            LESSEE,
+            customer,
+            DEPOSITOR,
+            OPERATOR,
+            BIDDER
+        ];
     }
 }

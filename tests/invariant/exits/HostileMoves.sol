@@ -11,6 +11,7 @@ import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {NO_MODEL} from "../../../contracts/types/ModelId.sol";
 import {Work} from "../../../contracts/types/Work.sol";
+import {only} from "../payments/PrepaymentsFixture.sol";
 import {vm} from "../Vm.sol";
 import {Key} from "./AcceptedLosses.sol";
 import {ExitsWorld} from "./ExitsWorld.sol";
@@ -42,6 +43,23 @@ abstract contract HostileMoves is ExitsWorld {
             if (_random(8) == 0) _wait(1 + _random(longestWaitHours));
             this.move();
         }
+        if (_favourite == 1) _outlastTheSponsor();
+    }
+
+    /// @dev A silent sponsor loses its say after 90 days. Single moves seldom keep one agenda for that long.
+    function _outlastTheSponsor() private {
+        address[8] memory to;
+        bytes[8] memory calls;
+        for (uint256 i = 0; i < to.length; ++i) {
+            (to[i], calls[i]) = _anyVehicleCall();
+            _send(address(vehicle), abi.encodeCall(vehicle.consent, (to[i], calls[i], true)));
+        }
+        _wait(105 * 24);
+        for (uint256 i = 0; i < to.length; ++i) {
+            _send(address(vehicle), abi.encodeCall(vehicle.act, (to[i], calls[i])));
+        }
+        _wait(8 * 24);
+        _send(address(identities), abi.encodeCall(identities.applyRules, (address(share))));
     }
 
     /// @dev External, so that the memory is freed.
@@ -102,7 +120,7 @@ abstract contract HostileMoves is ExitsWorld {
     function _anyAddress() private returns (address) {
         uint256 kind = _random(8);
         if (kind < 4) return victim;
-        if (kind == 4) return _honestWallets()[_random(8)];
+        if (kind == 4) return _honestWallets()[_random(HONEST_WALLETS)];
         return kind == 5 ? targets[_random(targets.length)] : _senders()[_random(4)];
     }
 
@@ -140,7 +158,7 @@ abstract contract HostileMoves is ExitsWorld {
         if (kind == 11) return _fillWalletSlots();
         if (!_isAgainstAll) return _moveAgainstVictim(kind);
         address preferred = victim;
-        address[8] memory wallets = _honestWallets();
+        address[HONEST_WALLETS] memory wallets = _honestWallets();
         for (uint256 i = 0; i < wallets.length; ++i) {
             victim = wallets[i];
             _moveAgainstVictim(kind);
@@ -240,7 +258,7 @@ abstract contract HostileMoves is ExitsWorld {
     }
 
     function _anyVehicleCall() private returns (address, bytes memory) {
-        uint256 kind = _random(13);
+        uint256 kind = _random(14);
         if (kind == 0) return (address(vehicle), abi.encodeCall(vehicle.changeSponsor, (accomplice)));
         if (kind == 1) {
             return (address(vehicle), abi.encodeCall(vehicle.replaceTransferAgent, (AGENT, accomplice)));
@@ -275,6 +293,10 @@ abstract contract HostileMoves is ExitsWorld {
         }
         if (kind == 10) {
             return (address(junior), _opening(100_000e6, time + 365 days, _anyAddress(), accomplice));
+        }
+        if (kind == 11) {
+            uint64 role = Powers.over(Powers.OPERATOR, cluster);
+            return (address(authority), abi.encodeCall(authority.revokeRole, (role, OPERATOR)));
         }
         HoldingLimits memory limits;
         limits.maxHolding = uint64(_anyAmount());
@@ -345,7 +367,19 @@ abstract contract HostileMoves is ExitsWorld {
         else if (kind == 2) _send(address(auction), abi.encodeCall(auction.close, ()));
         else if (kind == 3) _collectVoucher();
         else if (kind == 4) _stateLease();
+        else if (kind == 5) _prepaymentMove();
+        else if (kind == 6) _takeRunningCost();
         else _anyCall();
+    }
+
+    function _takeRunningCost() private {
+        _send(address(waterfall), abi.encodeCall(waterfall.withdrawOperatingCost, (cluster, accomplice)));
+    }
+
+    function _prepaymentMove() private {
+        _send(address(prepayments), abi.encodeCall(prepayments.redirectRefund, (cluster, 1, accomplice)));
+        _send(address(prepayments), abi.encodeCall(prepayments.release, (cluster, only(1))));
+        _send(address(prepayments), abi.encodeCall(prepayments.refund, (cluster, 1)));
     }
 
     function _reserveDraw() private returns (bytes memory) {

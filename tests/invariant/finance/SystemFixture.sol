@@ -59,7 +59,12 @@ abstract contract SystemFixture is PromisesFixture {
 
     /// @dev `lessee` tries to rent all GPUs at $2.20 from the next hour.
     function _rent(address lessee, uint32 hourCount) internal returns (bool done) {
+        return _rent(lessee, hourCount, 0);
+    }
+
+    function _rent(address lessee, uint32 hourCount, uint16 endFeeBps) internal returns (bool done) {
         LeaseOffer memory offer;
+        offer.endFeeBps = endFeeBps;
         (offer.maker, offer.clusterId, offer.gpus, offer.priceUsd6PerGpuHour) =
         (OPERATOR, cluster, GPUS, 2.2e6);
         offer.fromEpoch = uint32(time / 1 hours + 1);

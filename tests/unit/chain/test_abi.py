@@ -63,6 +63,7 @@ def test_contract_abi__every_committed_contract__can_be_read():
         "ShareMarket",
         "Leases",
         "ShareLoans",
+        "Prepayments",
     }
     for name in raw_abis():
         assert contract_abi(name).functions

@@ -23,6 +23,7 @@ FINISHED = {
     "0.5.0": "2ffa009543307c3947e66b5f4318b233d832561d6698986802c713df8e08a7a5",
     "0.6.0": "b204e5e018943172fff7623d3b77d69775b75d411e1e13c007de34593191d051",
     "0.7.0": "1b69563f7a3baf6394d4424e753465892e37b1be09347c82c91c23bda1eff175",
+    "0.8.0": "a68796e61c060ec1834a676895ded20c4fc5e501abe8fb271b818e840544fcbf",
 }
 
 
@@ -74,6 +75,14 @@ def test_load__seventh_release__keeps_every_signature_and_role():
     for name, old in before.items():
         assert [entry for entry in old.abi if entry not in after[name].abi] == []
         assert (after[name].restricted, after[name].role) == (old.restricted, old.role)
+
+
+def test_load__eighth_release__is_the_seventh_and_prepayments_without_roles():
+    after = dict(load("0.8.0").contracts)
+    added = after.pop("Prepayments")
+
+    assert after == load("0.7.0").contracts
+    assert (added.restricted, added.role) == ({}, None)
 
 
 def test_files__in_the_repository__at_most_one_is_unfinished():

@@ -52,6 +52,7 @@ KEYS = [
     "ShareMarket",
     "Leases",
     "ShareLoans",
+    "Prepayments",
 ]
 OTHER_HASH = "0x" + "ee" * 32
 

@@ -208,7 +208,7 @@ def test_deploy__dry_run_on_a_local_chain__shows_the_deployer_in_unnamed_roles(
         "guardian": guardian.address,
         "kyc_providers": [deployer.address],
     }
-    assert (len(result["missing"]), result["contracts"]) == (20, {})
+    assert (len(result["missing"]), result["contracts"]) == (21, {})
     assert f"The role “guardian” goes to {guardian.address}." in result["terms"]
     assert (deployer.nonce, list(tmp_path.iterdir())) == (nonce, [])
 
@@ -390,5 +390,5 @@ def test_old_deploy__chain_that_ape_started__is_a_rehearsal(deployer, tmp_path):
     lines = Terminal(tmp_path).old("deploy").stdout.splitlines()
 
     assert lines[0].startswith("Rehearsal")
-    assert len(lines) == 22
+    assert len(lines) == 23
     assert not list(tmp_path.iterdir())

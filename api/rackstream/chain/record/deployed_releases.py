@@ -12,6 +12,7 @@ from rackstream.chain.deployments import (
     FINANCING,
     MARKET,
     PER_CLUSTER,
+    PREPAYMENTS,
     SHARE,
     ContractRecord,
     Deployment,
@@ -94,13 +95,13 @@ class DeployedReleases:
     def require_complete(self) -> None:
         """Raise DeploymentMissing if an interrupted deployment still lacks a required contract.
 
-        The market's contracts, and those added in later releases, are optional.
+        The market's contracts, Prepayments, and those added in later releases, are optional.
         """
         deployment = self.deployment
         if deployment.stablecoin is None:
             raise DeploymentMissing(deployment.chain_id, "stablecoin")
         releases = self.by_name()
-        optional = {"TestUsd", *PER_CLUSTER, *MARKET}
+        optional = {"TestUsd", PREPAYMENTS, *PER_CLUSTER, *MARKET}
         for name, release in releases.items():
             is_added_later = release is not releases[SHARE]
             is_required = not is_added_later and name not in optional

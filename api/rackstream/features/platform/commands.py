@@ -62,6 +62,23 @@ async def announce(run: Run, url: str, cluster_id: int | None) -> None:
     run.say(f"{url} is published.")
 
 
+@platform.sends("add-prepayments", signer="any account; it gets no power", deploys=True)
+async def add_prepayments(run: Run) -> None:
+    """Add the contract for prepaid revenue to a platform from before contract release 0.8.0.
+
+    Run this where the deployment record is kept. Older packages cannot read the record afterwards.
+    """
+    from rackstream.chain.deployments import PREPAYMENTS
+    from rackstream.chain.record import recording
+    from rackstream.features.platform import rollout
+
+    path = run.platform.record_path()
+    await recording.recover(run.platform)
+    if await run.send(await rollout.add_prepayments(run.platform, run.address)):
+        run.say(f"Prepayments is added to {path}. Restart all services with this record.")
+    run.report(address=run.platform.deployment.address_of(PREPAYMENTS))
+
+
 @platform.sends("pause", signer="the guardian")
 @click.option(
     "--hours", type=click.IntRange(1, 168), required=True, help="How long to pause: at most 168."

@@ -17,12 +17,13 @@ from typing import Final
 
 from rackstream.chain import roles
 from rackstream.chain.abi import selector_of
-from rackstream.chain.deployments import OFFERING, PER_CLUSTER
+from rackstream.chain.contracts import Stablecoin
+from rackstream.chain.deployments import OFFERING, PER_CLUSTER, PREPAYMENTS
 from rackstream.chain.networks import MAIN_NETWORKS
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import DeploymentError
+from rackstream.errors import ContractReverted, DeploymentError, UndecodableAnswer
 from rackstream.formatting import duration
 from rackstream.option_names import option, switch
 from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
@@ -36,6 +37,8 @@ ROLES: Final = {
     "admin": roles.ADMIN_ROLE,
 }
 """The roles that have a single holder, keyed by their field name in `RoleHolders`."""
+
+_DECIMALS: Final = 6
 
 _ROLES_TEXT: Final = "Grant the missing roles to contracts and accounts."
 _HANDOVER_TEXT: Final = "Give up your admin role."
@@ -93,8 +96,10 @@ async def choose_stablecoin(platform: Platform, named: Address | None, test_doll
         if recorded not in (None, named):
             raise DeploymentError(
                 f"{option('stablecoin')} is {named}, but this deployment's recorded stablecoin"
-                f" is {recorded}"
+                f" is {recorded}. Another stablecoin needs a new deployment, in another folder"
             )
+        if recorded is None:
+            await _require_six_decimals(platform, named)
         platform.deployment = replace(deployment, stablecoin=named)
     elif test_dollar:
         require_test_network(chain_id, f"Name the stablecoin with {option('stablecoin')}")
@@ -106,6 +111,21 @@ async def choose_stablecoin(platform: Platform, named: Address | None, test_doll
         raise DeploymentError(
             f"chain {chain_id} is not local: {option('stablecoin')} is required, or"
             f" {switch('test_dollar')} on a test network"
+        )
+
+
+async def _require_six_decimals(platform: Platform, coin: Address) -> None:
+    """The Waterfall checks this too, but only after the record has fixed the stablecoin."""
+    subject = f"{option('stablecoin')} {coin}"
+    try:
+        decimals = await Stablecoin(platform.client, coin).read("decimals")
+    except (ContractReverted, UndecodableAnswer):
+        raise DeploymentError(f"{subject} is not a token: it states no decimals") from None
+    if decimals != _DECIMALS:
+        raise DeploymentError(
+            f"{subject} has {decimals} decimals, and Rackstream needs {_DECIMALS}",
+            value=decimals,
+            limit=_DECIMALS,
         )
 
 
@@ -158,12 +178,27 @@ async def deploy(
 
 
 def missing_contracts(platform: Platform) -> list[str]:
-    """List the contracts that are not deployed yet, in the order of deployment."""
+    """List the contracts that are not deployed yet, in the order of deployment. A platform of an
+    older release does not miss Prepayments: see `add_prepayments`."""
     deployment = platform.deployment
     present = {*PER_CLUSTER, *deployment.singletons}
     if deployment.stablecoin is not None:
         present.add("TestUsd")
-    return [name for name in platform.releases.by_name() if name not in present]
+    releases = platform.releases.by_name()
+    if PREPAYMENTS not in releases["Authority"].contracts:
+        present.add(PREPAYMENTS)
+    return [name for name in releases if name not in present]
+
+
+async def add_prepayments(platform: Platform, sender: Address) -> Plan:
+    """Plan to add Prepayments to a platform. The contract has no roles, and changes no other."""
+    if record := platform.deployment.find(PREPAYMENTS):
+        return Plan(note=f"This platform has Prepayments, at {record.address}.")
+    warning = (
+        "Warning: Rackstream 0.7.0 and earlier cannot read the deployment record afterwards. First"
+        " upgrade every service and every user of this platform."
+    )
+    return Plan.of(creation(platform, PREPAYMENTS, sender, sender), terms=[warning])
 
 
 def creation(platform: Platform, name: str, deployer: Address, treasury: Address) -> Step:
