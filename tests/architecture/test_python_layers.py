@@ -26,8 +26,9 @@ DOMAIN = {
     "domain/attestation",
 }
 FEATURES = (
-    "platform", "clusters", "shares", "income", "reporters", "payments", "sales", "offerings",
-    "loans", "votes", "auctions", "leases", "notices", "duties", "trades", "outlooks", "history",
+    "platform", "clusters", "shares", "income", "prepayments", "reporters",
+    "payments", "sales", "offerings",
+    "loans", "votes", "leases", "auctions", "notices", "duties", "trades", "outlooks", "history",
     "parties", "share_loans",
     "portfolios", "power", "shortcuts",
 )  # fmt: skip

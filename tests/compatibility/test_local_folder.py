@@ -56,6 +56,14 @@ def test_local__on_the_released_folder__has_its_samples_and_money_and_goes_on(pl
 
     assert (report["figures"]["availabilityBps"], len(report["samples"])) == (9_375, 2)
     assert platform.pay("MINE", 1_000, ref="invoice-7").transactions == []
+    assert "Prepayments" not in (platform.deployments / "31337.json").read_text()
     assert platform.claim("TEST::2").send().details["claims"][0]["amountUsd6"] == 359_272_567
     platform.report_hour("MINE", uptime=0.5)
     assert platform.uptime("MINE").hours[0].uptime == 0.5
+
+
+def test_add_prepayments__to_the_released_folder__lets_it_prepay(platform):
+    platform.add_prepayments().send()
+    platform.prepay("MINE", 900, days=90).send()
+
+    assert [row.amount_usd6 for row in platform.prepayments("MINE")] == [900_000_000]

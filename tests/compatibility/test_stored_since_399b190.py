@@ -3,6 +3,7 @@
 Each has the same trade, subscription and imported line of income.
 """
 
+import json
 from typing import NamedTuple
 
 import pytest
@@ -72,10 +73,11 @@ def stored(release, postgres, tmp_path_factory):
         stored.close()
 
 
-def run(stored, line):
+def run(stored, line, exit_code=0):
     place = ["--rpc-url", stored.chain_url, "--deployments", str(stored.deployments)]
     result = CliRunner().invoke(rackstream, [*line.split(), *place], catch_exceptions=False)
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == exit_code, result.output
+    return result.output
 
 
 def dollars_of(stored, account):
@@ -128,3 +130,26 @@ def test_claim__of_released_income__is_paid(stored):
     run(stored, "income claim --cluster 1 --account TEST::10 --yes")
     (claimed,) = stored.read(stored.share, "claimedUsd6(address)", HOLDER)
     assert dollars_of(stored, HOLDER) - before == claimed > 0
+
+
+def test_prepay__on_a_released_platform__works_only_after_the_explicit_command(stored):
+    path = stored.deployments / "31337.json"
+    before = path.read_text()
+    prepay = "income prepay 1 --dollars 900 --days 90 --account TEST::8 --yes"
+    run(stored, f"dev mint --to {address(8)} --dollars 900 --yes")
+
+    run(stored, "platform deploy --yes")
+    assert "platform add-prepayments" in run(stored, prepay, exit_code=1)
+    assert path.read_text() == before
+
+    assert "cannot read the deployment record" in run(stored, "platform add-prepayments --yes")
+    assert "has Prepayments" in run(stored, "platform add-prepayments --yes")
+    contracts = json.loads(path.read_text())["contracts"]
+    added = contracts.pop("Prepayments")
+    assert (added["release"], contracts) == ("0.8.0", json.loads(before)["contracts"])
+
+    run(stored, prepay)
+    stored.rpc("evm_increaseTime", 86_400)
+    stored.rpc("evm_mine")
+    run(stored, "income distribute 1 --yes")
+    assert dollars_of(stored, added["address"]) == pytest.approx(890_000_000, abs=500_000)

@@ -15,6 +15,7 @@ from tests.gas import (
     operations_money,
     operations_oracle,
     operations_payments,
+    operations_prepayments,
     operations_reporters,
 )
 from tests.gas.operations_money import FEW, MANY, Actors
@@ -69,7 +70,8 @@ def gas(
     finance = operations_finance.measure(
         scenario, oracle_admin, holder, customer, compliance, _days_later()
     )
-    together = money | oracle | reporters | disputes | payments | finalize | finance
+    prepaid = operations_prepayments.measure(scenario, customer, holder, _days_later())
+    together = money | oracle | reporters | disputes | payments | finalize | finance | prepaid
     return dict(sorted(together.items()))
 
 

@@ -75,6 +75,16 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
     assert refinanced.lenders[0] == 0 < refinanced.lenders[1] < before.lenders[0]
 
 
+def test_live__rent_is_prepaid__the_loan_is_on_schedule_after_each_payday(tmp_path):
+    rents = (RentFrom(1, 2_200_000), RentFrom(3, 2_000_000))
+    plan = replace(PRESETS["prepaid-year"], months=4, rents=rents)
+    _, *months = live(plan, Workspace(tmp_path), Console(quiet=True)).months
+
+    assert [month.income // USD for month in months] == [101_376, 101_376, 92_160, 92_160]
+    # Holders are paid last.
+    assert all(month.holders > 0 and not month.operator_short for month in months)
+
+
 def test_scenario__an_order_that_fails__refunds_what_the_supplier_returns(tmp_path, capsys):
     assert main(["scenario", "order-fails", "--out", str(tmp_path)]) == 0
     assert "The supplier kept $256,000 of its deposit" in capsys.readouterr().out

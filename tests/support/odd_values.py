@@ -18,7 +18,7 @@ _ACCOUNTS = (
 _USUAL = {
     **dict.fromkeys(_ACCOUNTS, "TEST::11"),
     **dict.fromkeys(("cluster_id", "order_id", "gpus"), 1),
-    **dict.fromkeys(("dollars", "shares", "amount", "hours"), 24),
+    **dict.fromkeys(("dollars", "shares", "amount", "hours", "days"), 24),
     **dict.fromkeys(("offer", "proposal", "receipt_id", "reference"), "0x1234abcd"),
     "choice": "for",
     "name": "Waterfall",

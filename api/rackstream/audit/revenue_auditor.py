@@ -4,7 +4,7 @@ time that was busy but not billed, and for income from related parties.
 - GPU time comes from the oracle's final reports.
 - Income is what customers paid, including fee and royalties. It counts in the hour in which it was
   collected. An x402 payment counts once it is settled and used. Proceeds from selling the GPUs are
-  not income. `payers.py` and `rent_payers.py` identify the payers.
+  not income. `payers.py`, `rent_payers.py` and `prepaid_income.py` identify the payers.
 - A payer counts as a related party only in the hours for which it was declared as one
   (`contracts/registry/interfaces/IRelatedParties.sol`).
 """
@@ -19,6 +19,7 @@ from typing import Final
 
 from rackstream.audit.cross_checks import ClusterDoubt, CrossChecks
 from rackstream.audit.payers import PayersReader
+from rackstream.audit.prepaid_income import released_payment
 from rackstream.audit.rent_payers import RentPayersReader
 from rackstream.audit.sale_notes import NoteReader
 from rackstream.audit.sellers import seller_of
@@ -28,6 +29,7 @@ from rackstream.chain.contracts import (
     InferencePayments,
     RelatedParties,
 )
+from rackstream.chain.contracts.prepayments import Prepayments
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, IncomeKind
@@ -194,8 +196,22 @@ class RevenueAuditor(EventReader):
             PARALLEL,
         )
         rent = await self._rent.payments(earnings) if self._rent else []
-        others = await map_concurrently(self._received, received, PARALLEL)
+        others = await self._others(received, to)
         return [*chain.from_iterable(inference), *rent, *others]
+
+    async def _others(self, received: Sequence[DecodedEvent], to: int) -> list[Payment]:
+        """Convert direct payments, and releases of prepaid revenue."""
+        contract = self._platform.find(Prepayments)
+        if contract is None or all(event.fields["payer"] != contract.address for event in received):
+            return await map_concurrently(self._received, received, PARALLEL)
+        prepayments = await contract.of_cluster(self._cluster_id, block=to)
+
+        async def convert(event: DecodedEvent) -> Payment:
+            if event.fields["payer"] != contract.address:
+                return await self._received(event)
+            return released_payment(event, await self._time_of(event), prepayments)
+
+        return await map_concurrently(convert, received, PARALLEL)
 
     async def _sale_payer(self, to: int) -> Address | None:
         """The contract that paid out the price of the GPUs; None if they were not sold."""

@@ -91,13 +91,13 @@ class StuckPaymentFinder:
         self._sweeps: Counter[tuple[ClusterId, Address]] = Counter()
         self._forwards: Counter[tuple[ClusterId, bytes]] = Counter()
 
-    async def follow(self, to_block: int) -> None:
+    async def follow(self, to_block: int, *, step_blocks: int = _STEP_BLOCKS) -> None:
         """Read new events up to `to_block`. If you will call this again, pass a finalised block.
 
         Raises Unavailable or ChainError. The next call then continues from the saved progress.
         """
         while self._next_block <= to_block:
-            last = min(self._next_block + _STEP_BLOCKS - 1, to_block)
+            last = min(self._next_block + step_blocks - 1, to_block)
             found = self._client.past_logs(
                 addresses=[self._settler.address, self._payments.address],
                 topics=[self._topics],

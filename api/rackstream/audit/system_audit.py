@@ -18,6 +18,7 @@ from rackstream.audit.checks.financing import FinancingCheck
 from rackstream.audit.checks.finding import AuditFinding, Outcome, Place, Section
 from rackstream.audit.checks.holders import HolderCheck
 from rackstream.audit.checks.models import ModelCheck
+from rackstream.audit.checks.prepayments import PrepaymentCheck
 from rackstream.audit.checks.receipt_source import ReceiptSource
 from rackstream.audit.checks.receipts import ReceiptCheck
 from rackstream.audit.checks.reports import ReportCheck
@@ -112,6 +113,7 @@ class SystemAudit:
             (Section.HOLDERS, HolderCheck(*common).findings()),
             (Section.FINANCING, FinancingCheck(*common).findings()),
             (Section.SHARE_LOANS, ShareLoanCheck(*common).findings()),
+            (Section.WATERFALL, PrepaymentCheck(*common).findings()),
             (Section.MODELS, ModelCheck(*common, self._receipts).findings()),
             (Section.WATERFALL, WaterfallCheck(*common).findings()),
             (Section.RECEIPTS, ReceiptCheck(*common, self._receipts).findings()),

@@ -36,12 +36,17 @@ _DISTRIBUTION_GAS: Final = 200_000
 """Gas added to a call that distributes income. Its estimate may have seen nothing to distribute. If
 income arrives or the hour ends before the call is mined, its gas can more than double."""
 
+_RELEASE_GAS: Final = 30_000
+"""Gas added for each prepayment in a release. Nothing is due in the second of the last release, so
+an estimate in that block skips them all."""
+
 _DISTRIBUTING_FUNCTIONS: Final = (
     ("Waterfall", "distribute"),
     ("Waterfall", "applySpec"),
     ("Waterfall", "drawReserve"),
     ("Auction", "enforce"),
     ("Auction", "close"),
+    ("Prepayments", "release"),
     # It can draw the reserve or open an auction.
     ("Vehicle", "act"),
 )
@@ -100,11 +105,14 @@ def gas_limit_of(data: bytes, estimate: int) -> int:
     gas_limit = estimate * 5 // 4
     if distributes_income(data):
         gas_limit += _DISTRIBUTION_GAS
+    if released := contract_abi("Prepayments").functions["release"].decode_arguments(data):
+        _, numbers = released
+        gas_limit += _RELEASE_GAS * len(numbers)
     return gas_limit
 
 
 def distributes_income(data: bytes) -> bool:
-    """Whether a call can distribute a cluster's income, which makes its gas estimate unreliable."""
+    """Whether a call can release or distribute income, which makes its gas estimate unreliable."""
     return any(
         data.startswith(contract_abi(contract).functions[function].selector)
         for contract, function in _DISTRIBUTING_FUNCTIONS

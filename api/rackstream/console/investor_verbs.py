@@ -175,6 +175,18 @@ class InvestorConsole(VerbConsole):
     ) -> Order:
         return self._signing(who).pay(cluster_id, dollars, **options)
 
+    @declare_verb("prepay('MINE', 9000, days=90)")
+    def prepay(
+        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: Any
+    ) -> Order:
+        return self._signing(who).prepay(cluster_id, dollars, **options)
+
+    prepayments = reading_verb("prepayments('MINE')")
+
+    @declare_verb("refund_prepayments('MINE')")
+    def refund_prepayments(self, cluster_id: ClusterName, who: object = None) -> Order:
+        return self._signing(who).refund_prepayments(cluster_id)
+
     @declare_verb("distribute('MINE')")
     def distribute(self, cluster_id: ClusterName, who: object = None) -> Order:
         return self._signing(who).distribute(cluster_id)
@@ -437,6 +449,10 @@ class InvestorConsole(VerbConsole):
         self, cluster_id: ClusterName, dollars: Amount, who: object = None, *, again: bool = False
     ) -> Order:
         return self._signing(who).bid(cluster_id, dollars, again=again)
+
+    @declare_verb("cure(1)")
+    def cure(self, cluster_id: ClusterName, who: object = None, *, pay_rest: bool = False) -> Order:
+        return self._signing(who).cure(cluster_id, pay_rest=pay_rest)
 
     @declare_verb("withdraw_bid(1)")
     def withdraw_bid(self, cluster_id: ClusterName, who: object = None) -> Order:

@@ -13,6 +13,7 @@ from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.features.loans.tasks import LoanTasks, LoanWatch
 from rackstream.features.offerings.tasks import DeliveryWatch, LostWalletTasks, OfferingTasks
 from rackstream.features.payments.tasks import StuckPaymentTasks
+from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
 from rackstream.features.reporters.tasks import FinalizeTasks
 from rackstream.features.share_loans.tasks import ShareLoanTasks
 from rackstream.features.shares.tasks import ExpiredPledgeTasks
@@ -40,6 +41,7 @@ def task_finders(
         AuctionTasks(context, settings.close_any_auction),
         LoanWatch(context, settings.least_coverage_bps),
         StuckPaymentTasks(context),
+        PrepaymentRefundTasks(context),
         ExpiredPledgeTasks(context),
         LeaseTasks(context, http, reporter_urls, settings.lease_hours),
         ShareLoanTasks(context, settings.share_loan_hours),

@@ -357,6 +357,19 @@ class InvestingVerbs:
         )
 
     @keywords()
+    def cure(self, cluster_id: ClusterName, *, pay_rest: bool = False) -> Order:
+        """Pay a late loan with the cluster's own waiting money, and end its forced auction.
+
+        With `pay_rest`, you pay what is still missing. You do not get it back.
+        """
+        return self._runner.order(
+            auctions.cure,
+            cluster_id=self._runner.cluster_id(cluster_id),
+            rank=None,
+            pay_rest=values.switch("pay_rest", pay_rest),
+        )
+
+    @keywords()
     def withdraw_bid(self, cluster_id: ClusterName) -> Order:
         """Withdraw the money of your losing bids."""
         return self._runner.order(

@@ -129,7 +129,7 @@ class OperatingVerbs:
         """Pay income to a cluster, as a customer. `distribute` then passes it on.
 
         With `ref`, such as an invoice's number, your account pays only once, however often you call
-        this. On a local chain, missing test dollars are minted.
+        this. The reference becomes public. On a local chain, missing test dollars are minted.
 
         Args:
             first_day: The first day that the payment is for, in UTC.
@@ -158,7 +158,8 @@ class OperatingVerbs:
     def distribute(self, cluster_id: ClusterName) -> Order:
         """Split a cluster's income between operator, lenders, reserve and holders.
 
-        The holders' part then streams to them by the second, for about a day.
+        Prepaid revenue that is due is released first. The holders' part then streams to them by the
+        second, for about a day.
         """
         return self._runner.order(income.distribute, self._runner.caught_up(cluster_id))
 
@@ -187,6 +188,8 @@ async def _mint_and_pay(
                     platform,
                     run.address,
                     cluster_id,
+                    usd6=usd6,
+                    reference=reference,
                     kind=income_kind,
                     days=purpose.days(),
                     note=purpose.note(),

@@ -11,6 +11,7 @@ from rackstream.library import values
 from rackstream.library.contracts import find_contract
 from rackstream.library.investing import InvestingVerbs
 from rackstream.library.operating import OperatingVerbs
+from rackstream.library.prepaying import PrepayingVerbs
 from rackstream.library.reading import ReadingVerbs
 from rackstream.library.runner import Runner
 from rackstream.library.shortcuts import ShortcutVerbs
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from web3.contract import Contract
 
 
-class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, ShortcutVerbs):
+class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, PrepayingVerbs, ShortcutVerbs):
     """A connection to one platform. Threads can share it: their calls run one after another."""
 
     def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:

@@ -32,6 +32,7 @@ from rackstream.features.portfolios.schemas import (
     PositionAmounts,
     ValuationAnswer,
 )
+from rackstream.features.prepayments.schemas import PrepaidTotals
 from rackstream.features.sales.schemas import SalesFields, SalesTotals
 from rackstream.features.share_loans.schemas import ListedShareLoan, ListedShareLoanOffer
 from rackstream.features.trades.schemas import ListedShareOffer, ListedTrade
@@ -181,6 +182,7 @@ class ClusterDetails(Result, Cluster, ClusterAnswer):
 
     waterfall: WaterfallAnswer
     payers: PayersAnswer
+    prepaid: PrepaidTotals
     forecast: DeliveryAnswer | None = None
 
 

@@ -176,7 +176,14 @@ class _ClusterRun:
                 f"In cluster {self.cluster.id}, another {dollars(unpaid)} of running costs are"
                 " unpaid. Later income pays them first."
             )
-        if (other := sums["income_usd6"] - sum(self.business.incomes_usd6)) > 0:
+        simulated_usd6 = sum(self.business.incomes_usd6)
+        prepaid_usd6 = await self.business.released_usd6()
+        if simulated_usd6 and prepaid_usd6:
+            own.append(
+                f"The income includes {dollars(prepaid_usd6)} of prepaid revenue, on top of the"
+                " simulated rent. If it pays for the same GPUs, pass rent=0."
+            )
+        if (other := sums["income_usd6"] - simulated_usd6 - prepaid_usd6) > 0:
             own.append(
                 f"The income includes {dollars(other)} from payments that were not simulated."
             )

@@ -31,6 +31,7 @@ from rackstream.errors import (
     Unavailable,
 )
 from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.reporters.finalizing import next_finalization
 from rackstream.oracle.monitoring.gauges import Gauges
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS, Health
 from rackstream.oracle.monitoring.metrics import Metrics
@@ -262,7 +263,11 @@ class Reporter:
             agreements=self.agreements,
             sender=self._runtime.sender,
             finalizer=Finalizer(
-                account=self.address, watch=self._watch, clock=self._clock, store=self._reports
+                account=self.address,
+                next_call=partial(next_finalization, self._platform),
+                watch=self._watch,
+                clock=self._clock,
+                store=self._reports,
             ),
             confirmations=self._settings.depth,
         )

@@ -56,6 +56,8 @@ from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.features.portfolios.returns.routes import routes as returns_routes
 from rackstream.features.portfolios.routes import routes as portfolios_routes
+from rackstream.features.prepayments.reader import PrepaidCache
+from rackstream.features.prepayments.routes import routes as prepayments_routes
 from rackstream.features.sales.reader import SalesCache, SalesReader
 from rackstream.features.sales.routes import routes as sales_routes
 from rackstream.features.share_loans.routes import routes as share_loans_routes
@@ -99,6 +101,7 @@ ROUTES: Final = (
     clusters_routes,
     shares_routes,
     income_routes,
+    prepayments_routes,
     payments_routes,
     sales_routes,
     offerings_routes,
@@ -199,6 +202,7 @@ def create_app(
             StatementService(platform),
             DueCallReader(platform),
             ReceiptReader(platform),
+            PrepaidCache(platform),
             BalanceTurns(),
             trial_account.TrialAccount(),
             gateway,

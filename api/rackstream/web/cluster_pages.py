@@ -22,6 +22,7 @@ from rackstream.features.offerings.reader.offerings import OfferingCache, Offeri
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.outlooks.routes import outlook_section
 from rackstream.features.parties.reader import PartyReader
+from rackstream.features.prepayments.reader import PrepaidCache
 from rackstream.features.sales.page import sales_section
 from rackstream.features.sales.reader import SalesCache
 from rackstream.features.trades.routes import priced_cluster
@@ -60,7 +61,11 @@ async def get_cluster(
         cluster_history(queries, number, zoom),
     )
     # Reads that run together share their requests to the node.
-    results, sales = await asyncio.gather(parts, site.get(SalesCache).find(reading, number))
+    results, sales, prepaid = await asyncio.gather(
+        parts,
+        site.get(SalesCache).find(reading, number),
+        site.get(PrepaidCache).read(reading.block, number),
+    )
     priced, offering, notices, protections, section, history = results
     found = priced.cluster.reading
     measured_hours = found.reports.meters.epoch - found.registered.first_epoch
@@ -79,6 +84,7 @@ async def get_cluster(
         notices=notices,
         protections=protections,
         section=section,
+        prepaid=prepaid,
         sold=sales_section(sales if priced.cluster.is_earning else None),
         parties=await site.get(PartyReader).read(reading, number, waits=False),
         prospectus=prospectus,

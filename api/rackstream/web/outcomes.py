@@ -89,13 +89,19 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "setKey": ("KeySet", "holder"),
         "end": ("Ended", "holder"),
         "payRefund": ("RefundPaid", "holder"),
+        "settleOverdue": ("Settled", None),
+        "passRent": ("RentPassed", None),
     },
+    "Waterfall": {"distribute": ("IncomeDistributed", None)},
+    "Prepayments": {"release": ("PrepaymentReleased", None)},
+    "X402Settler": {"sweep": ("Swept", None), "passOn": ("PassedOn", None)},
     "InferencePayments": {
         "depositFor": ("Deposited", "from"),
         "authorise": ("SessionAuthorised", "payer"),
         "revoke": ("SessionRevoked", "payer"),
         "requestWithdrawal": ("WithdrawalRequested", "payer"),
         "withdraw": ("Withdrawn", "payer"),
+        "forward": ("IncomeForwarded", None),
     },
     "ShareLoans": {
         "post": ("OfferPosted", "maker"),
@@ -308,6 +314,12 @@ async def _describe(
     """Describe a successful call from the account's events, ignoring other accounts in a bundle."""
     logs = [event.log for event in events]
     match call.contract.abi.name:
+        case "Waterfall":
+            return (
+                f"The income is distributed. Lenders got {price(events[0].fields['tranchesUsd6'])}."
+            )
+        case _ if events[0].name in ("Settled", "RentPassed", "IncomeForwarded"):
+            return None
         case "ClusterShare" if events[0].name == "DelegateChanged":
             return vote_messages.describe_outcome(events[0])
         case "CapitalProceeds" | "Leases" if paid := next(paid_dues(logs, call.account), None):

@@ -36,11 +36,14 @@ AUCTION = [
 ]
 TRADE = "ShareMarket.Traded, by an order"
 DEPOSIT = "InferencePayments.Deposited"
+PREPAYMENT = "Prepayments.PrepaymentDeposited"
 
 # The event of each payment, and commands by signer. All but the last prepare the chain.
 PAYMENTS = {
     "Waterfall.IncomeReceived": ["relayer: income pay 1 --dollars 7 --ref A"],
     DEPOSIT: ["relayer: payment deposit 7"],
+    PREPAYMENT: ["relayer: income prepay 1 --dollars 700 --days 90 --ref A"],
+    f"{PREPAYMENT}, unnamed": ["relayer: income prepay 1 --dollars 700 --days 90"],
     "Facility.Deposit": ["relayer: loan fund 1 --total 25000"],
     "Facility.Repaid": [
         "relayer: loan fund 1 --total 100000",
@@ -90,6 +93,7 @@ VERBS = {
     TRADE: "buy(1, 5)",
     "ShareMarket.OfferPosted": "sell(1, 20, price=30)",
     "Waterfall.IncomeReceived": "pay(1, 7, ref='A')",
+    PREPAYMENT: "prepay(1, 700, days=90, ref='A')",
     "Offering.SharesSubscribed": "subscribe(4, 20)",
     "Auction.BidPlaced": "bid(1, 220_000)",
 }
@@ -173,7 +177,7 @@ def pay(request, opened, provider, terminal, names, way, event):
 
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=3))
-@pytest.mark.parametrize(("way", "event"), ALL_WAYS if DEEP else ALL_WAYS[:2])
+@pytest.mark.parametrize(("way", "event"), ALL_WAYS if DEEP else ALL_WAYS[:3])
 def test_payment__killed_and_repeated__is_made_once(provider, pay, way, event, seed):
     first = chain.blocks.height
 

@@ -9,6 +9,7 @@ from typing import cast
 import rlp
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.plan import Step
 from rackstream.chain.views import Block, Fees, ReportRecord, TransactionReceipt
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
@@ -61,7 +62,7 @@ class Node:
     refusal: Exception | None = None
     estimate: Exception | None = None
     finalizable_calls: int = 0
-    """How often `finalizable` was called."""
+    """How often `next_finalization` was called."""
     chain_id: int = 31337
     is_public: bool = False
     address: Address = ORACLE
@@ -116,13 +117,11 @@ class Node:
     def encode_post_report(self, *arguments: object) -> bytes:
         return repr(arguments).encode()
 
-    async def finalizable(self, cluster_id: int, limit: int) -> int:
+    async def next_finalization(self, cluster_id: int) -> tuple[str, Step] | None:
         assert cluster_id == CLUSTER
         self.finalizable_calls += 1
-        return sum(at <= NOW for at in self.final_at.values())
-
-    def encode_finalize(self, *arguments: object) -> bytes:
-        return b"finalize"
+        is_due = any(at <= NOW for at in self.final_at.values())
+        return ("finalize", Step(ORACLE, b"finalize", "")) if is_due else None
 
     def mine(self, *, succeeds: bool = True) -> bytes:
         """Mine the pending transaction with the next nonce; returns its hash."""
@@ -166,8 +165,6 @@ class Watch:
             reporter_set_until=node.reporter_set_until,
             next_epoch=node.next_epoch,
             encode_post_report=node.encode_post_report,
-            finalizable=node.finalizable,
-            encode_finalize=node.encode_finalize,
         )
 
     @property
@@ -211,7 +208,11 @@ class TransmitterSetup:
             agreements=self.agreements,
             sender=sender,
             finalizer=Finalizer(
-                account=SIGNER.address, watch=watch, clock=self.clock, store=self.reports
+                account=SIGNER.address,
+                next_call=self.node.next_finalization,
+                watch=watch,
+                clock=self.clock,
+                store=self.reports,
             ),
             confirmations=self._confirmations,
         )

@@ -15,7 +15,8 @@ class Section(StrEnum):
     REPORTS = "reports"
     """Posted reports, recomputed from the agents' signed samples."""
     WATERFALL = "waterfall"
-    """Distributions, recomputed from payments, reports and specifications."""
+    """Distributions, recomputed from payments, reports and specifications; and releases of
+    prepaid revenue, from their schedules."""
     HOLDERS = "holders"
     """Holders' shares and income, recomputed from the shares' events."""
     RECEIPTS = "receipts"

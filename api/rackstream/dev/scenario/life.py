@@ -108,6 +108,7 @@ class Life:
         self._dismissed_usd6: int | None = None
         """The amount that the first operator had withdrawn when it was replaced."""
         self._refinanced_usd6 = 0
+        self._prepayments = 0
 
     def run(self) -> LifeOutcome:
         """Run the whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
@@ -176,11 +177,14 @@ class Life:
         """Run a payday: customers pay, income is distributed, and loan payments are booked."""
         income = self._plan.income_usd6(month)
         model = self._model
-        if income:
+        if self._plan.prepaid_months:
+            self._release_and_prepay(month)
+        elif income:
             arguments = (self._cluster, income, int(IncomeKind.LEASE), bytes(32))
             self._waiting.append(
                 call(CUSTOMER.address, self._platform.waterfall, "receiveIncome", *arguments)
             )
+        if income:
             model.receive(income)
         streamed = [model.holder_usd6(number) for number in range(len(model.holdings))]
         before = self._check.defaults(f"before payday {month}", self._now - DAY) if month else ()
@@ -197,6 +201,24 @@ class Life:
         self._decide_sweep(result)
         if self._plan.resale_usd6:
             self._decide_sale(result, defaults)
+
+    def _release_and_prepay(self, payday: int) -> None:
+        """Release the past month's rent, and deposit the coming months' if they are due."""
+        contract = self._platform.contract("Prepayments")
+        customer = CUSTOMER.address
+        numbers = list(range(1, self._prepayments + 1))
+        self._waiting.append(call(ANYONE.address, contract, "release", self._cluster, numbers))
+        for months, usd6 in self._plan.prepayments(payday):
+            self._prepayments += 1
+            starts_at = self._now + (months.start - 1 - payday) * MONTH_SECONDS
+            period = starts_at, starts_at + len(months) * MONTH_SECONDS
+            reference = self._prepayments.to_bytes(32)
+            self._waiting += [
+                call(customer, self._platform.stablecoin, "approve", contract.address, usd6),
+                call(
+                    customer, contract, "deposit", self._cluster, usd6, *period, customer, reference
+                ),
+            ]
 
     def _distribute(self) -> None:
         self._waiting.append(

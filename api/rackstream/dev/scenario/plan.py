@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Final
 
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.revenue.exact_model import LoanModel
+from rackstream.domain.revenue.prepayments import MIN_USD6 as MIN_PREPAYMENT_USD6
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.errors import Incoherent, InvalidInput, Malformed, Oversized
@@ -28,6 +29,7 @@ YEAR_SECONDS: Final = 365 * DAY
 
 MAX_NAME: Final = 80
 MAX_MONTHS: Final = 120
+MAX_PREPAID_MONTHS: Final = 72
 MAX_LOANS: Final = 4
 MAX_RIVALS: Final = 3
 MIN_RAISE_BPS: Final = 200
@@ -116,6 +118,8 @@ class LifePlan:
         utilisation_bps: The part of the GPU-hours that is rented.
         months_in_advance: The months of rent that customers prepay at once. With 0, they pay at
             the end of each month.
+        prepaid_months: The months of rent that customers deposit at once in the Prepayments
+            contract. Each payday then releases one month's rent.
         coverage_bps: If a month's income after costs, divided by its loan payments, is below this
             ratio, the trustee directs all spare income to the loans. 0 turns this off.
         resale_usd6: The price per GPU that a buyer bids after a default. 0 means no buyer.
@@ -151,6 +155,7 @@ class LifePlan:
     outage: Outage | None = None
     refinancing: Refinancing | None = None
     refused_sale_month: int | None = None
+    prepaid_months: int = 0
 
     def __post_init__(self) -> None:
         """Reject values that the contracts would refuse later, or that would take hours to run."""
@@ -193,6 +198,7 @@ class LifePlan:
         _within("the rent of all months", income, 0, MAX_USD6, USD)
         self._check_money()
         self._check_bids()
+        self._check_prepayments()
         if self.outage:
             _within("outage.fromMonth", self.outage.month, 1, MAX_MONTHS)
             _within("outage.voteMonth", self.outage.vote_month, self.outage.month, MAX_MONTHS)
@@ -203,6 +209,19 @@ class LifePlan:
             _within("refinancing.month", self.refinancing.month, 1, MAX_MONTHS)
             _within("refinancing.ratePercent", self.refinancing.rate_bps, 0, BPS, 100)
             _within("refinancing.payments", self.refinancing.payments, 1, MAX_MONTHS)
+
+    def _check_prepayments(self) -> None:
+        _within("rent.prepaidMonths", self.prepaid_months, 0, MAX_PREPAID_MONTHS)
+        if self.prepaid_months and (self.months_in_advance or self.outage or self.resale_usd6):
+            raise Incoherent(
+                "rent.prepaidMonths cannot be combined with rent.monthsInAdvance, an outage or"
+                " gpus.resalePrice",
+                value=self.prepaid_months,
+                limit=0,
+            )
+        for payday in range(self.months):
+            for _, usd6 in self.prepayments(payday):
+                _within("the rent of a prepayment", usd6, MIN_PREPAYMENT_USD6, MAX_USD6, USD)
 
     def _check_bids(self) -> None:
         _within("the number of gpus.rivalBids", len(self.rivals_usd6), 0, MAX_RIVALS)
@@ -294,6 +313,14 @@ class LifePlan:
         else:
             paid = range(payday + 1, min(payday + self.months_in_advance, self.months) + 1)
         return sum(map(self.earned_usd6, paid))
+
+    def prepayments(self, payday: int) -> list[tuple[range, int]]:
+        """The months and amounts of a payday's deposits. Each price has a deposit of its own."""
+        if not self.prepaid_months or payday % self.prepaid_months:
+            return []
+        ahead = range(payday + 1, min(payday + self.prepaid_months, self.months) + 1)
+        runs = [(list(months), usd6) for usd6, months in groupby(ahead, self.earned_usd6) if usd6]
+        return [(range(months[0], months[-1] + 1), usd6 * len(months)) for months, usd6 in runs]
 
     def prepaid_usd6(self, payday: int) -> int:
         """The rent for later months that customers have paid up to and including a payday."""

@@ -91,4 +91,10 @@ PRESETS: Final[Mapping[str, LifePlan]] = {
         months=24,
         months_in_advance=12,
     ),
+    "prepaid-year": replace(
+        _STARTER,
+        name="Customers prepay each year's rent into a contract, which releases it evenly",
+        months=24,
+        prepaid_months=12,
+    ),
 }

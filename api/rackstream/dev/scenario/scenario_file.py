@@ -32,6 +32,7 @@ payments = 36                     # equal ones, a month apart
 perGpuHour = [{ fromMonth = 1, price = 2.20 }, { fromMonth = 13, price = 1.40 }]
 utilisationPercent = 100          # optional: the part of the GPU-hours that is rented
 monthsInAdvance = 0               # optional; 0: customers pay at the end of the month
+prepaidMonths = 0                 # optional: months deposited at once, and released evenly
 leastCoverage = 1.25              # optional: below it, all income repays the loans
 
 [outage]                          # optional: no GPU runs until the holders replace the operator
@@ -91,7 +92,13 @@ _KEYS: Final = {
     ),
     "shares": ("count", "price", "onOrderPercent", "returnedPercent"),
     "loans": ("principal", "ratePercent", "payments"),
-    "rent": ("perGpuHour", "utilisationPercent", "monthsInAdvance", "leastCoverage"),
+    "rent": (
+        "perGpuHour",
+        "utilisationPercent",
+        "monthsInAdvance",
+        "prepaidMonths",
+        "leastCoverage",
+    ),
     "outage": ("fromMonth", "voteMonth"),
     "refinancing": ("month", "ratePercent", "payments"),
     "refusedSale": ("month",),
@@ -202,6 +209,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
         ),
         utilisation_bps=rent.number("utilisationPercent", 100, 100),
         months_in_advance=rent.number("monthsInAdvance", 1, 0),
+        prepaid_months=rent.number("prepaidMonths", 1, 0),
         coverage_bps=rent.number("leastCoverage", BPS, 0),
         rivals_usd6=gpus.numbers("rivalBids", USD),
         outage=_outage(outage) if outage else None,

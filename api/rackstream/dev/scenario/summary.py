@@ -285,7 +285,7 @@ def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str
 
 _COUNTS: Final = frozenset(
     {"number", "month", "months", "gpus", "shares", "payments", "compared", "reports", "days"}
-    | {"watts", "idleWatts", "monthsInAdvance", "defaultMonths"}
+    | {"watts", "idleWatts", "monthsInAdvance", "prepaidMonths", "defaultMonths"}
     | {"voteMonth", "refusedSaleMonth", "sharesFor", "sharesAgainst"}
 )
 

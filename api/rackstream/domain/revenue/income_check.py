@@ -193,7 +193,11 @@ def _overlap(days: range, others: range) -> range:
 
 def _arrival_days(payment: Payment) -> range:
     """Return the days over which a payment is spread by its arrival. Gateways and leases pay as
-    they earn. A prepayment of several months is spread over that many months."""
+    they earn. A direct payment for several months is spread over that many months. A release of
+    prepaid revenue counts for its own days, but a backdated one reaches back only a month."""
+    if payment.prepaid_in is not None:
+        earliest = payment.prepaid_in // 24 + 1 - MONTH_DAYS
+        return range(max(payment.days.start, earliest), payment.days.stop)
     stop = payment.epoch // 24 + 1
     if not payment.is_direct and payment.source is not Source.OUTSIDE:
         return range(stop - 1, stop)
@@ -206,8 +210,8 @@ def _days_of(payment: Payment, first: Epoch) -> range:
     last 30 days."""
     stop = payment.epoch // 24 + 1
     if payment.period is not None:
-        start = payment.period.start // 24
-        stop = payment.period.stop // 24
+        start = payment.days.start
+        stop = payment.days.stop
     elif payment.source is Source.OUTSIDE:
         start = stop - MONTH_DAYS
     else:

@@ -2,7 +2,8 @@
 
 Income is *related* if it comes from a declared related party, or from an officer of the cluster who
 buys inference or a lease. If an officer pays directly into the waterfall, the payment counts
-instead as *outside income*: money that the GPUs earned off the platform.
+instead as *outside income*: money that the GPUs earned off the platform. A release of prepaid
+revenue counts as a direct payment by its depositor, for the hours that it covers.
 """
 
 from __future__ import annotations
@@ -125,9 +126,17 @@ def income_sources(
         [paid for paid in outside if paid.period is None], first, window
     )
     assumed = _assumed_periods(undated, first)
-    stated = [(paid.period, paid.amount_usd6) for paid in payments if paid.period is not None]
-    latest = _latest_stated(payments, first, now)
-    outside_rate = undated_rate + _spread(stated, latest) * len(window) // (len(latest) or 1)
+    stated = [(paid.period, paid.amount_usd6) for paid in all_outside if paid.period is not None]
+
+    def rate_in(epochs: range) -> int:
+        return spread(stated, epochs) * len(window) // (len(epochs) or 1)
+
+    # Releases reach up to now, where the invoices of other customers are still missing.
+    invoices = [paid for paid in all_outside if paid.prepaid_in is None]
+    latest = max(
+        _latest_stated(all_outside, first, now), _latest_stated(invoices, first, now), key=rate_in
+    )
+    outside_rate = undated_rate + rate_in(latest)
 
     periods = {period for period, _ in stated + assumed}
     covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
@@ -149,8 +158,8 @@ def income_sources(
         contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours.values()),
         busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
         unpaid_gpu_seconds=unpaid,
-        covered_usd6=_spread(stated + assumed, measured_epochs),
-        outside_measured_usd6=_spread(stated, measured_epochs) + undated_measured,
+        covered_usd6=spread(stated + assumed, measured_epochs),
+        outside_measured_usd6=spread(stated, measured_epochs) + undated_measured,
         covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
         customers_usd6=_net([paid for paid in unrelated if paid.source is not Source.OUTSIDE]),
         customers_rate_usd6=_rent_rate(unrelated, window) + _inference_rate(unrelated, window),
@@ -165,14 +174,17 @@ def income_sources(
 def unrelated_payments(
     payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
 ) -> list[Payment]:
-    """Drop the payments of related parties, except those that state a period of outside income."""
+    """Drop the payments of related parties. An officer who passes on the outside income of a stated
+    period is exempt, because that money comes from the cluster's customers."""
 
     def is_related(payment: Payment) -> bool:
+        if payment.payer in officers and payment.period is not None:
+            return False
         is_own = payment.payer in officers and payment.source is not Source.OUTSIDE
         return is_own or any(relation.covers(payment) for relation in relations)
 
     classified = (_classified(payment, officers) for payment in payments)
-    return [paid for paid in classified if paid.period is not None or not is_related(paid)]
+    return [paid for paid in classified if not is_related(paid)]
 
 
 def _totals_by_payer(
@@ -182,7 +194,8 @@ def _totals_by_payer(
     totals: Counter[Address | None] = Counter()
     for payment in payments:
         is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
-        if payment.period is None and not is_passed_on:
+        is_statement_line = payment.period is not None and payment.prepaid_in is None
+        if not is_statement_line and not is_passed_on:
             totals[payment.payer] += payment.amount_usd6
     return totals
 
@@ -281,7 +294,7 @@ def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
     return replace(payment, source=Source.OUTSIDE) if is_passed_on else payment
 
 
-def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
+def spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
     """Spread each amount evenly over its period, and sum the parts that fall in `epochs`."""
     total = 0
     for period, usd6 in amounts:

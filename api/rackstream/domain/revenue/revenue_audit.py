@@ -32,6 +32,7 @@ class Payment:
         royalties_usd6: The part of `fees_usd6` that went to the owners of models.
         line: Its reference, if that names a line of a statement. A top-up has the same.
         note: The sale, as an officer states it. It is read only on request.
+        prepaid_in: For a release of prepaid revenue, the epoch in which `payer` deposited it.
     """
 
     epoch: Epoch
@@ -45,11 +46,19 @@ class Payment:
     royalties_usd6: int = 0
     line: bytes | None = None
     note: SaleNote | None = None
+    prepaid_in: Epoch | None = None
 
     @property
     def day(self) -> int:
         """The day of the payment, in days since 1970."""
         return self.epoch // 24
+
+    @property
+    def days(self) -> range:
+        """The days that `period` touches, or else the day of the payment."""
+        if self.period is None:
+            return range(self.day, self.day + 1)
+        return range(self.period.start // 24, self.period[-1] // 24 + 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,10 +70,11 @@ class Relation:
     last: Epoch | None
 
     def covers(self, payment: Payment) -> bool:
+        """A prepayment stays related if the relation ends after the deposit."""
         return (
             payment.payer == self.account
             and self.first <= payment.epoch
-            and (self.last is None or payment.epoch <= self.last)
+            and (self.last is None or (payment.prepaid_in or payment.epoch) <= self.last)
         )
 
 

@@ -183,11 +183,11 @@ def _direct_payments(payments: Sequence[Payment]) -> list[Payment]:
 def _spread(paid: Payment, days: range) -> Iterator[Sale]:
     """Spread a payment evenly over its period, and yield the parts that fall on `days`. A payment
     without a period counts on the day on which it was made."""
-    period = range(paid.day, paid.day + 1)
-    if paid.period:
-        period = range(paid.period.start // 24, paid.period.stop // 24)
+    period = paid.days
 
     def part(total: int, day: int) -> int:
+        if paid.prepaid_in and paid.period:
+            return _part_by_hours(total, paid.period, day)
         even, remainder = divmod(total, len(period))
         return even + (period.index(day) < remainder)
 
@@ -208,6 +208,13 @@ def _spread(paid: Payment, days: range) -> Iterator[Sale]:
             input_tokens=count(paid.note.input_tokens, day),
             output_tokens=count(paid.note.output_tokens, day),
         )
+
+
+def _part_by_hours(usd6: int, epochs: range, day: int) -> int:
+    """Return a day's part of an amount for `epochs`. The parts of all days add up exactly."""
+    hours_before = max(24 * day - epochs.start, 0)
+    hours_by_end = min(24 * (day + 1), epochs.stop) - epochs.start
+    return usd6 * hours_by_end // len(epochs) - usd6 * hours_before // len(epochs)
 
 
 def _by_day(amounts: Iterable[tuple[int, int]]) -> Counter[int]:

@@ -76,6 +76,39 @@ async def close(run: Run, cluster_id: int) -> None:
     _say_outcome(run, await run.send(await plans.close(run.platform, run.address, cluster_id)))
 
 
+@auction.sends("cure", signer="anybody")
+@cluster_argument
+@click.option(
+    "--loan",
+    "rank",
+    type=click.IntRange(1, 4),
+    help="The loan's rank. Default: the most senior one in default.",
+)
+@click.option(
+    "--pay-rest",
+    is_flag=True,
+    help="Pay what is still missing from your own account. You do not get it back.",
+)
+async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> None:
+    """Pay a late loan with the cluster's own waiting money, and end its forced auction.
+
+    This distributes unsettled rent, due prepayments, stuck payments and undistributed income. It
+    costs only gas. If a default remains, the command says how much is missing.
+    """
+    from rackstream.features.auctions.cure import cure as plan_cure
+    from rackstream.types import ClusterId
+
+    await run.platform.cluster(cluster_id)
+    # A cure has up to three stages. The last round only reports the result.
+    for _ in range(4):
+        plan = await plan_cure(
+            run.platform, run.address, ClusterId(cluster_id), rank, pays_rest=pay_rest
+        )
+        await run.send(plan)
+        if not plan.steps:
+            return
+
+
 @auction.sends("withdraw", signer="anybody; the money goes to the bidder or its payee")
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="The bidder. Default: the account that signs.")

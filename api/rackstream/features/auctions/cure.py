@@ -1,4 +1,7 @@
-"""Plans the payment that ends a loan's default. An auction forced by that default can then end."""
+"""Plans the end of a loan's default. An auction forced by that default can then end.
+
+The cluster's own waiting money is moved first. The payer is asked only for what is still missing.
+"""
 
 from __future__ import annotations
 
@@ -6,37 +9,58 @@ from dataclasses import replace
 
 from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.platform import Platform
+from rackstream.features.auctions.messages import describe_waiting
 from rackstream.features.auctions.plans import ending
 from rackstream.features.auctions.reader import AuctionReader, Stage
+from rackstream.features.auctions.waiting import Waiting, cure_usd6
 from rackstream.features.loans.plans.lending import repay
-from rackstream.features.loans.reader.loans import LoanReading, read_loans
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
+from rackstream.features.loans.reader.loans import read_loans
+from rackstream.formatting import dollars
+from rackstream.option_names import switch
 from rackstream.types import Address, ClusterId
 
 
-def cure_usd6(loan: LoanReading, now: int) -> int:
-    """Compute the payment that keeps a loan out of default for a day, rounded up to a dollar."""
-    usd6 = loan.service.cure_up(loan.debt_usd6, now, loan.state.terms.grace_seconds, SECONDS_A_DAY)
-    return usd6 + -usd6 % UNIT
-
-
 async def cure(
-    platform: Platform, payer: Address, cluster_id: ClusterId, rank: int, *, is_batch: bool = False
+    platform: Platform,
+    payer: Address,
+    cluster_id: ClusterId,
+    rank: int | None,
+    *,
+    pays_rest: bool = True,
+    is_batch: bool = False,
+    reader: AuctionReader | None = None,
 ) -> Plan:
-    """Plan to pay a defaulted loan's arrears. Once they are paid, plan to end the auction. A batch
-    does both at once. Raises InsufficientFunds."""
+    """Plan the next stage of a cure: move the waiting money, pay the rest, or end the auction. A
+    batch does the last two at once. `rank` defaults to the most senior loan in default. Raises
+    InsufficientFunds."""
+    reader = reader or AuctionReader(platform)
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
-    sale = await AuctionReader(platform).sale(cluster_id, block)
+    sale = await reader.sale(cluster_id, block)
     loans = reading.loans if reading else ()
     defaulted = {number: loan for number, loan in enumerate(loans, start=1) if loan.is_in_default}
-    if rank not in defaulted:
+    rank = rank or min(defaulted, default=None)
+    is_forced = bool(sale and sale.lot and sale.lot.facility)
+    if any(loan.late_days for loan in loans):
+        waiting = await reader.waiting.read(block, cluster_id)
+        if waiting.steps:
+            rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank and rank in defaulted else 0
+            plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
+            return replace(plan, later=()) if rest_usd6 and not pays_rest else plan
+    if rank is None or rank not in defaulted:
         step = None
         if sale and sale.stage(block.time) is Stage.CURED:
             step = ending(sale, block.time)
-        return Plan.of(step, note=f"Loan {rank} is not in default.")
+        return Plan.of(
+            step, note=f"Loan {rank} is not in default." if rank else "No loan is in default."
+        )
     usd6 = cure_usd6(defaulted[rank], block.time)
-    ends_auction = bool(sale and sale.lot and sale.lot.facility) and len(defaulted) == 1
+    if not pays_rest:
+        return Plan(
+            note=f"Loan {rank} is still in default. {dollars(usd6)} would end that for a day. To"
+            f" pay it from your own account, add {switch('pay_rest')}. You do not get it back."
+        )
+    ends_auction = is_forced and len(defaulted) == 1
     warning = (
         f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
         " default again after a day."
@@ -55,3 +79,15 @@ async def cure(
         terms=[warning],
         summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, facts),
     )
+
+
+def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: bool) -> Plan:
+    terms = [describe_waiting(waiting.money)]
+    if waiting.forfeits_refunds:
+        terms.append("Caution: overdue hours of leases count as delivered, without any refund.")
+    later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
+    if is_forced:
+        later.append("End the auction.")
+    title = f"Distribute the waiting money of cluster {cluster_id}"
+    summary = Summary(title, waiting.moved_usd6, [("You pay", "only the network fee")])
+    return Plan(waiting.steps, terms, later=later, summary=summary)

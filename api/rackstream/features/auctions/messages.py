@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.domain.revenue.waiting_money import WaitingMoney
 from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
+from rackstream.features.auctions.waiting import MIN_USD6
 from rackstream.features.loans.reader.vehicles import PriceDivision
+from rackstream.features.prepayments.messages import describe_for_bidder
 from rackstream.formatting import UNIT, add_up_in_cents, at_least, dollars, price, utc
 
 
@@ -53,8 +56,34 @@ def describe_appraisal(appraisal: Appraisal) -> str:
     text = f"Keepers close no auction below {fair}, but anybody else can."
     if appraisal.is_floor:
         text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."
-    curing = f" Curing the default costs {cure} today. Anybody can repay that."
-    return text + curing if appraisal.cure_usd6 else text
+    if not appraisal.cure_usd6:
+        return text
+    curing = f"Curing the default costs {cure} today. Anybody can repay that."
+    if appraisal.waiting.steps:
+        curing = describe_own_cure(appraisal.rest_usd6)
+    return " ".join(filter(None, [text, describe_waiting(appraisal.waiting.money), curing]))
+
+
+def describe_waiting(money: WaitingMoney) -> str:
+    """Name the cluster's money that has not been distributed. Empty if there is none."""
+    amounts = {
+        "unsettled rent": money.rent_usd6,
+        "recent rent that needs the reporters’ statement": money.recent_rent_usd6,
+        "due prepayments": money.prepaid_usd6,
+        "stuck payments": money.stuck_usd6,
+        "undistributed income": money.undistributed_usd6,
+    }
+    parts = [f"{dollars(usd6)} of {name}" for name, usd6 in amounts.items() if usd6 >= MIN_USD6]
+    return f"The cluster’s own money is waiting: {'; '.join(parts)}." if parts else ""
+
+
+def describe_own_cure(rest_usd6: int) -> str:
+    if not rest_usd6:
+        return "Anybody can distribute it, which should end the default."
+    return (
+        f"Anybody can distribute it. About {dollars(rest_usd6)} more would then end the default for"
+        " a day. Whoever pays that does not get it back."
+    )
 
 
 def describe_sale(sale: Sale, now: int) -> Iterator[str]:
@@ -71,6 +100,7 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         yield f"{name} {describe_division(sale.division)}."
     if appraisal := sale.appraisal:
         yield f"The book value is {dollars(appraisal.book_usd6)}. {describe_appraisal(appraisal)}"
+    yield from describe_for_bidder(sale.prepaid)
     for bid in sale.bids:
         yield f"  {utc(bid.at)}  {bid.bidder}  {price(bid.amount_usd6)}"
     for bidder, usd6 in sale.refundable_usd6.items():

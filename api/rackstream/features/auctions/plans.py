@@ -10,6 +10,7 @@ from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.auctions.messages import describe_division, describe_stage
 from rackstream.features.auctions.reader import Sale, Stage, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
+from rackstream.features.prepayments.messages import describe_for_bidder
 from rackstream.formatting import SECONDS_A_DAY, at_least, dollars, price, utc
 from rackstream.types import Address
 
@@ -114,9 +115,23 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     terms = []
     if sale.stage(now) is Stage.CLOSING and sale.division is not None:
         terms.append(f"The cluster is retired. The price pays {describe_division(sale.division)}.")
-        if reason := low_bid(sale) or await pause(platform):
-            terms.append(f"Warning: {reason}.")
+        reasons = own_cure(sale), low_bid(sale) or await pause(platform)
+        terms += [f"Warning: {reason}." for reason in reasons if reason]
     return Plan.of(step, terms=terms)
+
+
+def own_cure(sale: Sale) -> str | None:
+    """Return a reason not to close a forced auction that waiting money could end; else None."""
+    appraisal = sale.appraisal
+    if not (sale.lot and sale.lot.facility and appraisal and appraisal.could_cure_itself):
+        return None
+    remedy = f"run `rackstream auction cure {sale.cluster_id}`"
+    if not appraisal.waiting.steps and appraisal.waiting.money.recent_rent_usd6:
+        remedy = "run `rackstream lease settle` for its leases"
+    return (
+        f"{dollars(appraisal.waiting_usd6)} of the cluster’s own money is waiting, and could cure"
+        f" the default without a sale: {remedy} first"
+    )
 
 
 def low_bid(sale: Sale) -> str | None:
@@ -176,6 +191,7 @@ async def _terms(platform: Platform, sale: Sale, bid_usd6: int, document: bytes)
         "This bid is below the floor, and cannot win." if bid_usd6 < sale.floor_usd6 else wins,
         "Machines and legal title pass outside the chain, by the terms of sale with the SHA-256"
         f" {document.hex()}.",
+        *describe_for_bidder(sale.prepaid),
     ]
 
 

@@ -9,18 +9,22 @@ from enum import StrEnum
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.errors import ChainError, NotFound
+from rackstream.features.auctions.waiting import Waiting, WaitingReader, cure_usd6
 from rackstream.features.clusters.governance import Auction, Lot, governance_of
+from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.contract import MIN_DEFAULT_USD6
 from rackstream.features.loans.reader.loans import LoanReader, LoansReading
 from rackstream.features.loans.reader.vehicles import PriceDivision, divide_price, facilities_of
 from rackstream.features.offerings.contract import Vehicle, first_block, offered_by
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
@@ -56,22 +60,34 @@ class Bid:
 class Appraisal:
     """Figures for judging a bid. By default, keepers do not close an auction whose bid is below
     `fair_usd6`. If `is_floor` is true, the contract enforces this minimum too. A payment of
-    `cure_usd6` would keep all loans out of default for a day."""
+    `cure_usd6` would keep all loans out of default for a day. After distributing the cluster's
+    `waiting` money, only `rest_usd6` of that would be needed."""
 
     book_usd6: int
     fair_usd6: int
     cure_usd6: int
     is_floor: bool
+    waiting: Waiting
+    rest_usd6: int
+    could_cure_itself: bool
 
     @classmethod
-    def of(cls, reading: LoansReading, now: int, floor_usd6: int | None) -> Appraisal:
-        cure = sum(
-            loan.service.cure_up(loan.debt_usd6, now, loan.state.terms.grace_seconds, SECONDS_A_DAY)
-            for loan in reading.loans
-            if loan.is_in_default
-        )
+    def of(cls, reading: LoansReading, waiting: Waiting, floor_usd6: int | None) -> Appraisal:
+        loans = reading.loans
         fair = floor_usd6 or first_floor_up(reading.value_usd6, reading.hardware.price_paid_usd6)
-        return cls(reading.value_usd6, fair, -(-cure // UNIT) * UNIT, floor_usd6 is not None)
+        return cls(
+            book_usd6=reading.value_usd6,
+            fair_usd6=fair,
+            cure_usd6=sum(cure_usd6(loan, waiting.now) for loan in loans if loan.is_in_default),
+            is_floor=floor_usd6 is not None,
+            waiting=waiting,
+            rest_usd6=sum(waiting.cures_usd6(loans)),
+            could_cure_itself=waiting.could_cure(loans),
+        )
+
+    @property
+    def waiting_usd6(self) -> int:
+        return self.waiting.money.total_usd6
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +102,7 @@ class Sale:
         defaulted: The loans in default, by rank.
         refundable_usd6: The amounts that bidders can withdraw.
         appraisal: None unless an auction is running, or can start because a loan is in default.
+        prepaid: Read only if there is an appraisal.
     """
 
     cluster_id: ClusterId
@@ -100,6 +117,7 @@ class Sale:
     defaulted: Mapping[int, Address]
     refundable_usd6: Mapping[Address, int]
     appraisal: Appraisal | None
+    prepaid: Prepaid
 
     @property
     def floor_usd6(self) -> int:
@@ -137,8 +155,9 @@ class Sale:
 class AuctionReader:
     """Reads auctions and caches their events. Its methods raise Unavailable or ChainError."""
 
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, leases: LeaseCache | None = None) -> None:
         self._platform = platform
+        self.waiting = WaitingReader(platform, leases)
         self._loans = LoanReader(platform)
         self._events: dict[tuple[Address, Sequence[str]], FollowedEvents] = {}
 
@@ -179,8 +198,13 @@ class AuctionReader:
         is_at_stake = not is_sold and (lot or defaulted)
         loans = await self._loans.read(cluster_id, block) if is_at_stake else None
         appraisal = None
+        prepaid = Prepaid()
         if loans:
-            appraisal = Appraisal.of(loans, block.time, await auction.floor_usd6(block=at))
+            prepaid = await read_prepaid(platform, cluster_id, block)
+            waiting = Waiting(now=block.time)
+            if defaulted:
+                waiting = await self.waiting.read(block, cluster_id)
+            appraisal = Appraisal.of(loans, waiting, await auction.floor_usd6(block=at))
         return Sale(
             cluster_id=cluster_id,
             vehicle=vehicle,
@@ -196,6 +220,7 @@ class AuctionReader:
                 bidder: usd6 for bidder, usd6 in zip(bidders, amounts, strict=True) if usd6
             },
             appraisal=appraisal,
+            prepaid=prepaid,
         )
 
     async def openings(self, auction: Auction, block: Block) -> list[DecodedEvent]:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from functools import partial
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from fastapi import Request, Response
 
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.auctions import messages, plans
 from rackstream.features.auctions.cure import cure
@@ -20,6 +22,7 @@ from rackstream.kit.web.fields import parse_dollars
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import is_batch, parse_clusters, simulated_step, typed
+from rackstream.types import Address
 
 routes: Final = Routes(
     Path(__file__).parent,
@@ -71,9 +74,22 @@ async def get_close(request: Request, clusters: str) -> Response:
 
 @routes.wallet("/cure/{rank}")
 async def get_cure(request: Request, clusters: str, rank: int) -> Response:
-    """The next transaction to cure a loan's default: pay the arrears, then end the auction."""
-    planner = partial(cure, is_batch=is_batch(request))
-    return await simulated_step(request, planner, parse_clusters(clusters)[0], rank)
+    """The next transaction to cure a loan's default: move the cluster's waiting money, pay the
+    rest, then end the auction."""
+    reader = site_of(request).get(AuctionReader)
+
+    async def planner(platform: Platform, payer: Address) -> Plan:
+        cluster_id = parse_clusters(clusters)[0]
+        plan = await cure(
+            platform, payer, cluster_id, rank, is_batch=is_batch(request), reader=reader
+        )
+        if is_batch(request) or not plan.steps or plan.steps[0].is_approval:
+            return plan
+        # The page asks for a further step only after an approval, or if `later` announces one.
+        first, *others = plan.steps
+        return replace(plan, steps=[first], later=[*(step.text for step in others), *plan.later])
+
+    return await simulated_step(request, planner)
 
 
 @routes.wallet("/withdraw-bid")

@@ -6,6 +6,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.auctions.reader import Sale, Stage
+from rackstream.features.prepayments.schemas import PrepaidTotals
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row
 
 
@@ -35,6 +36,8 @@ class SaleAppraisal(Model):
     fair_usd6: BigInteger = Field(description="The lowest bid at which keepers close the auction.")
     is_floor: bool = Field(description="Whether the contract closes none below `fairUsd6` either.")
     cure_usd6: BigInteger = Field(description="The payment that ends all defaults for a day.")
+    waiting_usd6: BigInteger = Field(description="In a default: earned, but not distributed.")
+    rest_usd6: BigInteger = Field(description="`cureUsd6` after distributing what can be moved.")
 
 
 class AuctionAnswer(Model):
@@ -46,6 +49,7 @@ class AuctionAnswer(Model):
     bids: list[ClusterBid] = Field([], description="The newest auction's bids, the highest first.")
     division: SaleParts | None = None
     appraisal: SaleAppraisal | None = Field(None, description="Null unless in auction or default.")
+    prepaid: PrepaidTotals | None = Field(None, description="Null if `appraisal` is.")
     loans_in_default: list[Account] = Field([], description="The most senior first.")
     refundable_usd6: dict[str, BigInteger] = Field({}, description="Withdrawable money, by bidder.")
 
@@ -65,5 +69,6 @@ def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionA
         auction=sale.auction.address,
         stage=sale.stage(block.time),
         running=running,
+        prepaid=PrepaidTotals.from_record(sale.prepaid) if sale.appraisal else None,
         loans_in_default=list(sale.defaulted.values()),
     )

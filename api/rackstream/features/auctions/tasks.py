@@ -2,9 +2,13 @@
 
 | task | due when |
 |---|---|
-| close an auction | bidding is over, unless the bid is far below book value or income is paused |
+| distribute waiting money | a forced auction is about to close, or that money could end it |
+| close an auction | bidding is over, unless it is held back: see below |
 | expire it | no bid met the floor, the default was cured, or bidding ended 14 days ago |
 | return a bid | the auction is over; until then, an outbid bidder can reuse the money |
+
+Closing is held back while waiting money could cure the default, the bid is far below book value, or
+income is paused.
 """
 
 from __future__ import annotations
@@ -13,8 +17,8 @@ from functools import partial
 
 from rackstream.chain.views import Block
 from rackstream.features.auctions.messages import describe_stage
-from rackstream.features.auctions.plans import ending, low_bid, pause, withdrawal
-from rackstream.features.auctions.reader import AuctionReader, Stage
+from rackstream.features.auctions.plans import ending, low_bid, own_cure, pause, withdrawal
+from rackstream.features.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.tasks import for_each_offering
 from rackstream.formatting import price
@@ -55,7 +59,8 @@ class AuctionTasks(TaskFinder):
             return []
         self._ends_at.labels(cluster_id).set(sale.lot.ends_at if sale.lot else 0)
         is_closing = sale.stage(block.time) is Stage.CLOSING
-        held = is_closing and not self._closes_any and (low_bid(sale) or await pause(self.platform))
+        moves = _moves(sale, block) if is_closing or own_cure(sale) else []
+        held = is_closing and await self._reason_to_wait(sale, has_moves=bool(moves))
         self._held.labels(cluster_id).set(bool(held))
         name = f"{cluster_id}/{sale.number}"
         if sale.lot is None:
@@ -68,7 +73,23 @@ class AuctionTasks(TaskFinder):
         warnings.append(f"cluster {cluster_id}: {price(sale.lot.bid_usd6)} is bid. {stage}")
         if held:
             warnings.append(f"cluster {cluster_id}: the keeper does not close this auction: {held}")
-            return []
+            return moves
         step = ending(sale, block.time)
         verb = "close" if is_closing else "expire"
-        return [Task(f"{verb}-auction/{name}", step)] if step else []
+        return [*moves, Task(f"{verb}-auction/{name}", step)] if step else moves
+
+    async def _reason_to_wait(self, sale: Sale, *, has_moves: bool) -> str | None:
+        if self._closes_any:
+            return own_cure(sale) if has_moves else None
+        return await pause(self.platform) or own_cure(sale) or low_bid(sale)
+
+
+def _moves(sale: Sale, block: Block) -> list[Task]:
+    """Plan to distribute the money that waits during a forced auction. A step that needs an earlier
+    one may be dropped, and is then found again by the next search."""
+    if not (sale.lot and sale.lot.facility and sale.appraisal):
+        return []
+    return [
+        Task(f"cure/{sale.cluster_id}/{block.number}/{index}", step)
+        for index, step in enumerate(sale.appraisal.waiting.steps)
+    ]

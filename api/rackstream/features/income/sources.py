@@ -53,7 +53,8 @@ OFFICES: Final = {
 @dataclass(frozen=True, eq=False)
 class Payers:
     """A cluster's income by payer, as of one block. `measured` has the final hourly metrics for
-    `days`. `related` has the addresses of the cluster's officers and declared related parties."""
+    `days`. `related` has the addresses of the cluster's officers and declared related parties.
+    `unrelated` has the recent payments that count as income."""
 
     reading: BlockReader
     income: IncomeSources
@@ -61,6 +62,7 @@ class Payers:
     measured: Mapping[Epoch, ClusterFigures]
     offices: Mapping[str, list[Address]]
     related: frozenset[Address]
+    unrelated: Sequence[Payment] = ()
 
 
 @dataclass(frozen=True)
@@ -125,7 +127,8 @@ class PayerReader:
         first = Epoch(first or now)
         income = income_sources(first, now, measured, payments, relations, officers)
         hours = await CrossChecks(platform).metered(cluster_id, measured, at)
-        days = income_days(first, now, hours, unrelated_payments(payments, relations, officers))
+        unrelated = unrelated_payments(payments, relations, officers)
+        days = income_days(first, now, hours, unrelated)
         related = frozenset(officers).union(relation.account for relation in relations)
         return Payers(
             reading=reading,
@@ -134,6 +137,7 @@ class PayerReader:
             measured=measured,
             offices=offices,
             related=related,
+            unrelated=unrelated,
         )
 
     async def officers(self, cluster_id: ClusterId, at: int) -> set[Address]:
@@ -178,6 +182,11 @@ class PayerReader:
 def _officers(grants: Sequence[DecodedEvent], issuer: Mapping[str, list[Address]]) -> set[Address]:
     """Collect the cluster's officers. A former officer still counts."""
     return {event.fields["account"] for event in grants}.union(*issuer.values())
+
+
+def _is_kept(payment: Payment, oldest: Epoch) -> bool:
+    """An old statement's line can be for recent days, but an old release cannot."""
+    return payment.epoch >= oldest or (payment.period is not None and payment.prepaid_in is None)
 
 
 @dataclass(frozen=True)
@@ -248,7 +257,7 @@ class ClusterHistory:
             measured = known.measured | measured_in(final)
             self._progress = _Progress(
                 measured={epoch: hour for epoch, hour in measured.items() if epoch >= oldest},
-                payments=[paid for paid in payments if paid.period or paid.epoch >= oldest],
+                payments=[paid for paid in payments if _is_kept(paid, oldest)],
                 last_hour=final[-1] if final else known.last_hour,
                 last_income=income[-1] if income else known.last_income,
             )

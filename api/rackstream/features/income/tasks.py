@@ -1,4 +1,5 @@
-"""The keeper distributes a cluster's income once per interval, if the amount is large enough."""
+"""The keeper distributes a cluster's income once per interval, if the amount is large enough.
+It first releases the prepaid revenue that is due."""
 
 from __future__ import annotations
 
@@ -6,7 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.block_time import Span
+from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.errors import EventsUnavailable
+from rackstream.features.income.plans.waterfall import distribution_step
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import ClusterId
 
@@ -46,7 +49,7 @@ class DistributionTasks(TaskFinder):
     async def _task(self, cluster_id: ClusterId) -> Task | None:
         state = await self._waterfall.state(cluster_id)
         if state.received == 0:
-            return None
+            return await self._release(cluster_id)
         split = state.received - state.undistributed
         now = (await self.platform.client.block()).time
         last = self._distributions.get(cluster_id)
@@ -58,13 +61,25 @@ class DistributionTasks(TaskFinder):
         self._distributed_at.labels(cluster_id).set(last.at)
         if now - last.at < self._interval_seconds:
             return None
-        text = f"Distribute the income of cluster {cluster_id}."
-        step = self._waterfall.step("distribute", cluster_id, text=text)
+        if release := await self._release(cluster_id):
+            return release
+        step = distribution_step(self.platform, cluster_id)
         # Reports release money from the escrow, so there can be work without new income.
         for_holders = await self.context.simulate(step)
         if for_holders is None or max(state.undistributed, for_holders) < self.context.min_usd6:
             return None
         return Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)
+
+    async def _release(self, cluster_id: ClusterId) -> Task | None:
+        """Return the next batch of releases. A prepayment is released at most twice in an interval,
+        so the batches end, and the distribution follows."""
+        prepaid = await read_prepaid(self.platform, cluster_id)
+        due = prepaid.worth_releasing(self.context.min_usd6, self._interval_seconds // 2)
+        steps = release_steps(self.platform, cluster_id, due)
+        if not steps or await self.context.simulate(steps[0]) is None:
+            return None
+        released_usd6 = sum(prepayment.released_usd6 for prepayment in prepaid.prepayments)
+        return Task(f"release-prepaid/{cluster_id}/{released_usd6}", steps[0])
 
     async def _find_last_time(self, cluster_id: ClusterId) -> int:
         """Find when a cluster's income was last distributed, searching back as far as LOOKBACK."""

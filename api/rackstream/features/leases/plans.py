@@ -22,6 +22,7 @@ from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, h
 from rackstream.features.leases.reader.book import PostedLeaseOffer, read_book
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.platform.known_issues import recovers_leases
+from rackstream.features.shares.refund_risks import RefundRisks
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
 from rackstream.option_names import option
 from rackstream.tls import tls_context
@@ -228,7 +229,15 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
         f"Ending at {hour_text(until)} refunds {price(refund)}; the fee is {price(rest - refund)}."
     )
     step = platform.get(Leases).step("end", lease_id, text=f"End lease {lease_id}.")
-    return Plan.of(step, terms=[term])
+    terms = [term]
+    block = await platform.client.block()
+    risk = await RefundRisks(platform).of(block, lease.cluster_id, lease.holder)
+    if risk and not recovers_leases(platform):
+        terms.append(
+            f"Warning: the refund can only ever go to {lease.holder}, which {risk}. Transfer the"
+            f" lease first: `rackstream lease transfer {lease_id} --to WALLET`."
+        )
+    return Plan.of(step, terms=terms)
 
 
 async def plan_settlement(

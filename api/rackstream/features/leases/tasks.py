@@ -7,6 +7,9 @@
 | end the lease | the cluster retires before the lease's last hour |
 | pay a refund | the stablecoin refused the transfer before, and accepts it now |
 | pass rent to the waterfall | no task is more urgent, and the rent is large or no more will come |
+
+The keeper sends no refund to a lost wallet, and ends no lease of a frozen or blacklisted one. A
+spare wallet can still take the lease, with its refund.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from rackstream.errors import NoStatement
 from rackstream.features.leases.contract import Leases
 from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.features.leases.reader.statements import StatementCollector
+from rackstream.features.shares.refund_risks import RefundRisk, RefundRisks
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinder
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -55,6 +59,7 @@ class LeaseTasks(TaskFinder):
     ) -> None:
         super().__init__(context)
         self._reader = LeaseReader(self.platform)
+        self._risks = RefundRisks(self.platform)
         self._http = http
         self._reporter_urls = reporter_urls
         self._every_hours = every_hours
@@ -76,13 +81,15 @@ class LeaseTasks(TaskFinder):
     async def search(self, block: Block) -> list[Task]:
         book = await self._reader.book(block.number)
         now = epoch_at(block.time)
-        tasks = list(self._refunds(book, now))
+        tasks = await self._refunds(book, block)
         warnings: list[str] = []
         for cluster_id in sorted({lease.cluster_id for lease in book.leases.values()}):
             leases = [lease for lease in book.leases_in(cluster_id) if not lease.is_settled]
             oldest = min([now, *(lease.settled_until_epoch for lease in leases)])
             self._unsettled.labels(cluster_id).set(now - oldest)
-            of_leases = await self._lease_tasks(cluster_id, leases, now, warnings) if leases else []
+            of_leases = (
+                await self._lease_tasks(cluster_id, leases, block, warnings) if leases else []
+            )
             tasks += of_leases
             if all(task.can_wait for task in of_leases):
                 tasks += self._payouts(book, cluster_id, is_last=not leases)
@@ -90,22 +97,28 @@ class LeaseTasks(TaskFinder):
         return tasks
 
     async def _lease_tasks(
-        self, cluster_id: ClusterId, leases: Sequence[GpuLease], now: Epoch, warnings: list[str]
+        self, cluster_id: ClusterId, leases: Sequence[GpuLease], block: Block, warnings: list[str]
     ) -> list[Task]:
+        now = epoch_at(block.time)
         _, last_epoch = await self.platform.registry.epoch_range(cluster_id)
         final_until = (await self.platform.oracle.reading(cluster_id)).epoch + 1
         reporters = await self.platform.oracle.reporters()
 
         async def task_of(lease: GpuLease) -> Task | None:
             if last_epoch and lease.until_epoch > last_epoch + 1:
-                text = f"End lease {lease.lease_id}, whose cluster retires."
-                step = self._contract.step("end", lease.lease_id, text=text)
-                return self._task(f"end-lease/{lease.lease_id}", step, lease.held_usd6)
+                risk = await self._risks.of(block, cluster_id, lease.holder)
+                if risk is None:
+                    text = f"End lease {lease.lease_id}, whose cluster retires."
+                    step = self._contract.step("end", lease.lease_id, text=text)
+                    return self._task(f"end-lease/{lease.lease_id}", step, lease.held_usd6)
+                warnings.append(_held_back(lease, risk))
             until = Epoch(min(final_until, lease.until_epoch))
             is_old = now - lease.settled_until_epoch >= LATEST_HOURS
             if until > lease.settled_until_epoch and (is_old or self._is_enough(lease, until)):
                 try:
-                    return await self._settlement(lease, until, reporters)
+                    if task := await self._settlement(lease, until, reporters, block):
+                        return task
+                    warnings.append(_held_back(lease, RefundRisk.LOST))
                 except NoStatement as failure:
                     warnings.append(failure.message)
             # Settling without a statement forfeits refunds, so a quorum must be asked first.
@@ -121,12 +134,16 @@ class LeaseTasks(TaskFinder):
         )
 
     async def _settlement(
-        self, lease: GpuLease, until: Epoch, reporters: Sequence[Address]
-    ) -> Task:
+        self, lease: GpuLease, until: Epoch, reporters: Sequence[Address], block: Block
+    ) -> Task | None:
+        """Return None if the settlement would refund downtime to a lost wallet."""
+        is_lost = await self._risks.is_lost(block, lease.holder)
         purpose = f"settle-lease/{lease.lease_id}/{lease.settled_until_epoch}"
-        if planned := self.planned.get(purpose):
+        if not is_lost and (planned := self.planned.get(purpose)):
             return planned
         agreed = await self._collector.collect(lease, until, reporters)
+        if is_lost and agreed.statement.missing_gpu_seconds:
+            return None
         step = self._contract.settle(agreed.statement, agreed.signatures)
         return self._task(purpose, step, lease.unsettled_before_usd6(until))
 
@@ -138,10 +155,13 @@ class LeaseTasks(TaskFinder):
         # The delay lets reporters that are just starting answer first.
         return Task(purpose, step, REPORTERS_SECONDS, can_wait=True)
 
-    def _refunds(self, book: LeaseBook, now: Epoch) -> Iterator[Task]:
-        for holder, owed_usd6 in book.owed_usd6.items():
-            step = self._contract.pay_refund(holder)
-            yield self._task(f"lease-refund/{holder}/{now}", step, owed_usd6)
+    async def _refunds(self, book: LeaseBook, block: Block) -> list[Task]:
+        now = epoch_at(block.time)
+        return [
+            self._task(f"lease-refund/{holder}/{now}", self._contract.pay_refund(holder), owed_usd6)
+            for holder, owed_usd6 in book.owed_usd6.items()
+            if not await self._risks.is_lost(block, holder)
+        ]
 
     def _payouts(self, book: LeaseBook, cluster_id: ClusterId, *, is_last: bool) -> Iterator[Task]:
         due_usd6 = book.due_usd6(cluster_id)
@@ -153,3 +173,10 @@ class LeaseTasks(TaskFinder):
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
         """Build a task. Small amounts get low priority, so tiny leases cannot use up the gas."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)
+
+
+def _held_back(lease: GpuLease, risk: RefundRisk) -> str:
+    return (
+        f"lease {lease.lease_id}: the keeper sends no refund to its holder {lease.holder}, which"
+        f" {risk}. The holder or its spare wallet should transfer the lease"
+    )

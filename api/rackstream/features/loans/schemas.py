@@ -115,6 +115,7 @@ class LoansAnswer(Model):
         description="Coverage of the last 30 days; null until a day after repayment has begun, or"
         " if the node omits events."
     )
+    overdue_usd6: BigInteger = Field(description="Arrears of late loans. `coverage` ignores them.")
     loans: list[ClusterLoan] = Field(description="By seniority.")
     waiting_calls: list[WaitingCall]
     promises: list[OfferingTerm] = Field(description="Show these promises to a lender.")
@@ -135,6 +136,7 @@ def loans_answer(
             value_usd6=0,
             loan_to_value_bps=None,
             coverage=None,
+            overdue_usd6=0,
             loans=[],
             waiting_calls=[waiting_call(call, {}) for call in calls],
             promises=[],
@@ -146,6 +148,7 @@ def loans_answer(
         value_usd6=reading.value_usd6,
         loan_to_value_bps=reading.loan_to_value_bps,
         coverage=reading.coverage,
+        overdue_usd6=reading.overdue_usd6,
         loans=_loans(reading, block),
         waiting_calls=[waiting_call(call, reading.debts_usd6) for call in calls],
         promises=reading.promises,

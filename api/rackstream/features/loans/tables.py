@@ -79,6 +79,8 @@ def _coverage_table(reading: LoansReading) -> Table:
         due = dollars(coverage.due_usd6)
         source = f"{earned} ÷ {due} since {utc(coverage.since)}"
         table.add_row("DSCR", source, multiple(coverage.ratio_bps))
+    if reading.overdue_usd6:
+        table.add_row("Arrears", "overdue now, whatever the DSCR", dollars(reading.overdue_usd6))
     return table
 
 

@@ -13,9 +13,13 @@ from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.revenue.track_record import is_down
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.features.auctions.cure import cure_usd6
-from rackstream.features.auctions.messages import describe_per_share
+from rackstream.features.auctions.messages import (
+    describe_own_cure,
+    describe_per_share,
+    describe_waiting,
+)
 from rackstream.features.auctions.reader import Sale, Stage
+from rackstream.features.auctions.waiting import Waiting
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.income.check import describe_warning
@@ -72,7 +76,7 @@ def warn_bonds(cluster_id: ClusterId, bonds: Bonds) -> Iterator[Notice]:
         yield Notice(Kind.UNBONDED, WARNING, cluster_id, text, action, key=count)
 
 
-def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
+def warn_state(cluster: ClusterReading, unbooked_usd6: int = 0) -> Iterator[Notice]:
     """Yield notices if a cluster is retired or suspended, or its metrics are stale or disputed."""
     status = cluster.registered.status
     reports = cluster.reports
@@ -93,6 +97,11 @@ def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
     if reports.is_stale and status >= ClusterStatus.LIVE:
         since = epoch_end(Epoch(epoch))
         text = f"No new metrics since {utc(since)}: nobody knows what the GPUs did, and {held}."
+        if unbooked_usd6:
+            text += (
+                f" That covers only the last day. Late reports can charge later income up to"
+                f" {dollars(unbooked_usd6)} more."
+            )
         yield Notice(Kind.STALE, WARNING, cluster.id, text, action, since=since, key=epoch)
 
 
@@ -187,7 +196,18 @@ def warn_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> It
         yield Notice(kind, ALERT, cluster_id, text, action, deadline=at, key=at or "")
 
 
-def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
+def _move_action(cluster_id: int, rank: int, waiting: Waiting) -> Action | None:
+    if not waiting.steps:
+        return None
+    command = f"rackstream auction cure {cluster_id} --loan {rank}"
+    path = f"/cluster/{cluster_id}/loans"
+    return Action("Distribute the waiting money", path, command, f"cure/{rank}")
+
+
+def warn_loans(reading: LoansReading, waiting: Waiting) -> Iterator[Notice]:
+    now = waiting.now
+    own_money = describe_waiting(waiting.money)
+    cures_usd6 = waiting.cures_usd6(reading.loans)
     cluster_id = reading.cluster_id
     action = _see(cluster_id, "See the loans", "/loans", "loan view")
     for rank, loan in enumerate(reading.loans, start=1):
@@ -198,27 +218,33 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
         period = (late_from - loan.state.starts_at) // PERIOD_SECONDS
         key = f"{rank}-{period}"
         ends = since + terms.grace_seconds
+        move = _move_action(cluster_id, rank, waiting)
         if loan.is_in_default:
-            usd6 = cure_usd6(loan, now)
-            text = (
+            usd6 = cures_usd6[rank - 1]
+            danger = (
                 f"Loan {rank} is in default: lenders can force a sale, and holders may get nothing."
-                f" {dollars(usd6)} would end the default for a day. Anybody can pay it, but does"
-                " not get it back."
+            )
+            remedy = (
+                f"{dollars(usd6)} would end the default for a day. Anybody can pay it, but does not"
+                " get it back."
             )
             command = f"rackstream loan repay {cluster_id} --loan {rank} --amount {usd6 // UNIT}"
             pay = Action(f"Pay {dollars(usd6)}", action.path, command, f"cure/{rank}")
-            yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, pay, since=ends, key=key)
+            if move:
+                remedy = describe_own_cure(usd6)
+            text = " ".join(filter(None, [danger, own_money, remedy]))
+            yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, move or pay, since=ends, key=key)
         elif loan.late_days:
             text = (
                 f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"
-                f" up, and from {utc(ends)} on it is in default."
-            )
+                f" up, and from {utc(ends)} on it is in default. {own_money}"
+            ).rstrip()
             yield Notice(
                 Kind.LATE_LOAN,
                 WARNING,
                 cluster_id,
                 text,
-                action,
+                move or action,
                 deadline=ends,
                 since=since,
                 key=key,

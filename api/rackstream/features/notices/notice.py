@@ -50,6 +50,7 @@ class Kind(StrEnum):
     VEHICLE_REPLACED = "Vehicle replaced"
     CALLED_LOAN = "Your loan is called"
     OPEN_OFFER = "Your offer is still open"
+    ACCRUED_INCOME = "Accrued income affects your offer"
     LEADING_BID = "Your bid leads"
     OUTBID = "You are outbid"
     FREEZE = "Shares frozen"

@@ -16,10 +16,11 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.track_record import is_down
-from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import ChainError
 from rackstream.features.auctions.reader import AuctionReader, Sale
+from rackstream.features.auctions.waiting import Waiting
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.registry import is_issuer_fixed
 from rackstream.features.income.reader import newest_block
@@ -27,6 +28,7 @@ from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages, protections
+from rackstream.features.notices.accrued import AccruedReader
 from rackstream.features.notices.income_checks import IncomeChecker
 from rackstream.features.notices.notice import INFO, Notice, by_urgency
 from rackstream.features.notices.officers import OfficerReader
@@ -83,7 +85,8 @@ class NoticeReader:
         self.income = IncomeChecker(self.offerings, self.leases)
         self.loans = LoanCache(platform)
         self.votes = VoteReader(platform)
-        self.auctions = AuctionReader(platform)
+        self.auctions = AuctionReader(platform, self.leases)
+        self.accrued = AccruedReader(self.payers, self.loans, self.auctions.waiting)
         self.roles = RoleReader(platform)
         self.bonds = BondReader(platform)
         self.orders = OpenOrderReader(platform)
@@ -169,7 +172,8 @@ class NoticeReader:
             self._scheduled_spec(block, cluster_id),
             self._operation(reading, cluster_id),
         )
-        notices = [*messages.warn_state(cluster), *await self._reserve_draws(cluster, block)]
+        notices = list(messages.warn_state(cluster, await self._unbooked_cost(cluster, block)))
+        notices += await self._reserve_draws(cluster, block)
         if change and (starts_at := epoch_start(Epoch(change[1]))) > block.time:
             notices += messages.warn_scheduled_spec(cluster, change[0], starts_at)
         notices += operation
@@ -179,6 +183,19 @@ class NoticeReader:
             notices += await parts.read("financing", financing) or ()
         notices += parts.unchecked
         return by_urgency(messages.without_superseded(notices))
+
+    async def _unbooked_cost(self, cluster: ClusterReading, block: Block) -> int:
+        """Return the contracted cost of the unreported hours that are over a day old. If the
+        operator is paid only for available time, the waterfall holds nothing back for them."""
+        unreported = cluster.reports.next_epoch
+        hours = epoch_at(block.time - SECONDS_A_DAY) - unreported
+        if not unreported or hours <= 0 or not await self._pays_available_only(cluster.id):
+            return 0
+        return hours * cluster.spec.gpu_count * cluster.spec.contracted_rate_usd6_per_gpu_hour
+
+    @cached()
+    async def _pays_available_only(self, cluster_id: ClusterId) -> bool:
+        return bool(await self._platform.waterfall.pays_available_only(cluster_id))
 
     async def sale(self, block: Block, cluster_id: ClusterId) -> Sale | None:
         """Read the cluster's auction. Return None if there is none, or if it cannot be read."""
@@ -247,7 +264,12 @@ class NoticeReader:
         notices += messages.warn_offering(offering)
         notices += messages.warn_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id))
         if loans:
-            notices += messages.warn_loans(loans, block.time)
+            waiting = None
+            if loans.overdue_usd6:
+                waiting = await parts.read(
+                    "waiting money", self.auctions.waiting.read(block, cluster.id)
+                )
+            notices += messages.warn_loans(loans, waiting or Waiting(now=block.time))
         debts = loans.debts_usd6 if loans else {}
         notices += messages.warn_calls(cluster.id, calls or (), debts, block.time)
         if votes:

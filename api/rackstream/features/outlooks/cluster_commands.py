@@ -60,6 +60,7 @@ async def list_clusters(run: Run) -> None:
 @cluster_argument
 async def view_cluster(run: Run, cluster_id: int) -> None:
     """Show a cluster's notices, protections, specification, price, yield, payers and income."""
+    from rackstream.chain.contracts.prepayments import read_prepaid
     from rackstream.features.clusters.schemas import cluster_answer
     from rackstream.features.income import reader, schemas, tables
     from rackstream.features.income.sources import PayerReader
@@ -69,6 +70,8 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     from rackstream.features.outlooks.reader import OutlookReader
     from rackstream.features.outlooks.schemas import DeliveryAnswer, payers_answer
     from rackstream.features.outlooks.tables import delivery_parts, payers_table
+    from rackstream.features.prepayments.messages import describe_prepaid
+    from rackstream.features.prepayments.schemas import PrepaidTotals
     from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.tables import price_cells
     from rackstream.kit.cli.json_output import plain
@@ -81,11 +84,12 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     found = await OutlookReader(shared, trades, shared.leases).read(at, cluster_id)
     waterfall = schemas.waterfall_answer(at.block, reading, tranches)
     utilisation = await recent_utilisation(run.platform, cluster_id)
+    prepaid = await read_prepaid(run.platform, cluster_id, at.block)
     run.show(
         plain(cluster_answer(at.block, reading))
         | {"waterfall": waterfall, "payers": payers_answer(found)}
         | {"forecast": found.delivery and DeliveryAnswer.from_record(found.delivery)}
-        | {"recentUtilisationBps": utilisation.bps}
+        | {"recentUtilisationBps": utilisation.bps, "prepaid": PrepaidTotals.from_record(prepaid)}
         | _fields(priced, notices, protections),
         *map(str, notices),
         *(protection.term(cluster_id) for protection in not_noticed(protections, notices)),
@@ -93,6 +97,7 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
         *delivery_parts(found.delivery),
         tables.waterfall_table(reading.income),
         payers_table(found),
+        *describe_prepaid(prepaid),
     )
 
 

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from rackstream.errors import ContractReverted, TransactionRefused
-from rackstream.features.income.commands import distribute_step, income, owner_option
+from rackstream.features.income.commands import distribute_step, owner_option
+from rackstream.features.prepayments.commands import income
 from rackstream.formatting import price
 from rackstream.kit.cli.options import CLUSTER_ID, Wallet
 

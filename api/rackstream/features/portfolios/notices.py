@@ -9,8 +9,10 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.views import Attestation
+from rackstream.domain.revenue.accrued_income import AccruedIncome
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.duties.reader import DutyReader
+from rackstream.features.notices.accrued import describe_accrued
 from rackstream.features.notices.messages import bid_notices
 from rackstream.features.notices.notice import (
     ALERT,
@@ -37,7 +39,7 @@ from rackstream.features.trades.reader import PostedShareOffer
 from rackstream.features.trades.reader import short_id as short_offer_id
 from rackstream.features.votes.messages import short_id
 from rackstream.features.votes.reader import WaitingVote
-from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, utc
+from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, price, utc
 from rackstream.kit.caches import ENTRIES_KEPT, KeyedCache
 from rackstream.types import Address, ClusterId
 
@@ -88,6 +90,7 @@ class WalletNotices:
             *recoveries,
             *_warn_admission(attestation, block.time),
             *freezes,
+            *await self._accrued_income(reading, account),
         )
         return by_urgency([*by_stake, *own, *_warn_commitments(account), *_warn_money(account)])
 
@@ -146,6 +149,18 @@ class WalletNotices:
             if own := [offer for offer in offers if offer.terms.maker == owner]:
                 found[key] = own
         return found
+
+    async def _accrued_income(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
+        """Warn of the account's offers of shares whose price may ignore a lump of income."""
+        book = await self._accounts.trades.book(account.block)
+        notices = []
+        for cluster_id in held_units(account).keys() | book.bidders.of(account.owner).keys():
+            offers = book.open_offers(account.block.time, cluster_id)
+            own = [offer for offer in offers if offer.terms.maker == account.owner]
+            if own and (accrued := await self._accounts.notices.accrued.read(reading, cluster_id)):
+                material = (offer for offer in own if accrued.is_material(offer.terms.price_usd6))
+                notices += [_warn_accrued(offer, accrued) for offer in material]
+        return notices
 
     async def _freezes(self, account: AccountReading) -> list[Notice]:
         notices = []
@@ -214,6 +229,23 @@ def _warn_offer(owner: Address, offer: _Offer) -> Notice:
     key = short_offer_id(offer.id)
     action = Action("Cancel it", f"/portfolio/{owner}/{page}", f"rackstream {noun} cancel {key}")
     return Notice(Kind.OPEN_OFFER, ALERT, offer.terms.cluster_id, text, action, key=key)
+
+
+def _warn_accrued(offer: PostedShareOffer, accrued: AccruedIncome) -> Notice:
+    terms = offer.terms
+    at = price(terms.price_usd6)
+    if terms.is_sale:
+        risk = f"Whoever takes your offer to sell at {at} gets this income, instead of you."
+    else:
+        risk = f"A seller can collect this income first, and then take your offer to buy at {at}."
+    offer_id = short_offer_id(offer.id)
+    path = f"/portfolio/{terms.maker}/market"
+    action = Action("Cancel it, if its price is wrong", path, f"rackstream trade cancel {offer_id}")
+    # The payment of the invoice is news again.
+    stage = "expected" if 2 * accrued.uninvoiced_usd6 > accrued.total_usd6 else "paid"
+    text = f"{describe_accrued(accrued)} {risk}"
+    key = f"{offer_id}-{stage}"
+    return Notice(Kind.ACCRUED_INCOME, WARNING, terms.cluster_id, text, action, key=key)
 
 
 def _warn_order(order: Order, blocks_wallet: bool) -> Notice:

@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final
-
+from rackstream.features.reporters.finalizing import next_finalization
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskFinder
-
-MAX_EPOCHS: Final = 48
-"""The maximum number of epochs finalised in one transaction. Each takes about 20,000 gas."""
 
 
 class FinalizeTasks(TaskFinder):
@@ -15,9 +11,8 @@ class FinalizeTasks(TaskFinder):
         oracle = self.platform.oracle
         tasks = []
         for cluster_id in await self.context.clusters():
-            if await oracle.finalizable(cluster_id, MAX_EPOCHS):
+            if due := await next_finalization(self.platform, cluster_id):
+                function, step = due
                 epoch = await oracle.resolved_epoch(cluster_id)
-                text = f"Finalise the metrics of cluster {cluster_id}."
-                step = oracle.step("finalize", cluster_id, MAX_EPOCHS, text=text)
-                tasks.append(Task(f"finalize/{cluster_id}/{epoch}", step, REPORTERS_SECONDS))
+                tasks.append(Task(f"{function}/{cluster_id}/{epoch}", step, REPORTERS_SECONDS))
         return tasks

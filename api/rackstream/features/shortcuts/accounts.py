@@ -8,6 +8,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.signer import KeySigner
 from rackstream.domain.signing.signatures import Signer
 from rackstream.features.shares.contract import InvestorClass, attestation_struct, investor_id_of
+from rackstream.features.shares.contract_holders import admission_warnings
 from rackstream.features.shares.reader import new_attestation
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
@@ -60,4 +61,5 @@ async def plan_admission(platform: Platform, provider: KeySigner, wallet: Addres
     struct = attestation_struct(attestation)
     signature = Signer(provider.key).sign(await identity.read("attestationDigest", struct))
     text = f"Admit {wallet}, as the local chain's KYC provider."
-    return Plan.of(identity.step("attest", struct, provider.address, signature, text=text))
+    step = identity.step("attest", struct, provider.address, signature, text=text)
+    return Plan.of(step, terms=await admission_warnings(platform.client, wallet))

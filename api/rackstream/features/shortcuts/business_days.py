@@ -11,11 +11,13 @@ from typing import Final, NamedTuple
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.signer import KeySigner, send_plan
 from rackstream.chain.views import IncomeKind, Log
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id
+from rackstream.domain.revenue.prepayments import Prepayment
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -70,6 +72,7 @@ class Business:
     start: int
     loans: Sequence[Facility]
     payer: KeySigner
+    prepayments: Sequence[Prepayment]
 
     @classmethod
     async def open(
@@ -89,6 +92,7 @@ class Business:
             start=start,
             loans=[Facility(platform.client, tranche.address) for tranche in tranches],
             payer=next(filter(None, map(known_signer, payers))),
+            prepayments=(await read_prepaid(platform, cluster_id)).open,
         )
 
     def epochs(self, day: int) -> range:
@@ -114,7 +118,26 @@ class Business:
     def calls(self, day: int) -> Iterator[Call]:
         if self.incomes_usd6[day]:
             yield Call(self._payment(day), Signer(self.payer.key))
+        yield from map(Call, release_steps(self.platform, self.cluster.id, self._releases(day)))
         yield from map(Call, distribution(self.platform, self.cluster.id, self.loans))
+
+    def _releases(self, day: int) -> list[Prepayment]:
+        """The prepayments that earn on this day. The first day also catches up on earlier ones."""
+        epochs = self.epochs(day)
+        since = epochs.start * EPOCH_SECONDS if day else 0
+        until = epochs.stop * EPOCH_SECONDS
+        return [
+            held for held in self.prepayments if held.starts_at < until and held.ends_at > since
+        ]
+
+    async def released_usd6(self) -> int:
+        """Read how much prepaid revenue was released since this business was opened."""
+        if not self.prepayments:
+            return 0
+        now = (await read_prepaid(self.platform, self.cluster.id)).prepayments
+        return sum(
+            now[held.number - 1].released_usd6 - held.released_usd6 for held in self.prepayments
+        )
 
     def _payment(self, day: int) -> Step:
         kind = IncomeKind.OTHER

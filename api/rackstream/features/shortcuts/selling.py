@@ -19,6 +19,7 @@ from typing import Final
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS, CapitalProceeds
+from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, ProceedsKind
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
@@ -33,6 +34,7 @@ from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import PriceDivision
 from rackstream.features.offerings.contract import Office, offered_by
 from rackstream.features.platform.reader import members_of
+from rackstream.features.prepayments.plans import refund_step
 from rackstream.features.shortcuts.business_days import distribution
 from rackstream.features.shortcuts.fast_forward import FastForward, require_fast_forward
 from rackstream.features.shortcuts.repeated_days import RepeatedDays
@@ -201,7 +203,13 @@ class _Seller:
         await forward.idle_until_final(cluster_id, last_epoch)
         tranches = await platform.waterfall.tranches(cluster_id)
         loans = [Facility(platform.client, tranche.address) for tranche in tranches]
-        await self.parties.send(_BUYER, *distribution(platform, cluster_id, loans))
+        prepaid = await read_prepaid(platform, cluster_id)
+        await self.parties.send(
+            _BUYER,
+            *release_steps(platform, cluster_id, prepaid.due),
+            *(refund_step(platform, cluster_id, prepaid, held) for held in prepaid.refunds),
+            *distribution(platform, cluster_id, loans),
+        )
         share = await platform.share(cluster_id)
         if (await share.stream_state()).unstreamed >= EARNED_SCALE:
             await self.days.wait_until(await platform.now() + STREAM_SECONDS + BOUNDARY_SECONDS)

@@ -19,7 +19,10 @@ from rackstream.chain.explain import explain
 from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Recheck, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
-from rackstream.errors import Conflict, ContractReverted, NotFound, UndecodableAnswer
+from rackstream.errors import ChainError, Conflict, ContractReverted, NotFound, UndecodableAnswer
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.accrued import accrued_terms
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.delivery_risks import STANDING_OFFER, read_share_warnings
 from rackstream.features.shares.reader import transfer_refusal
 from rackstream.features.trades import messages as words
@@ -65,7 +68,12 @@ class TradePlanner:
     """Plans trades. If a trade would fail, the methods raise TradeRefused before the user approves
     any tokens. The constructor raises NotFound if the deployment has no ShareMarket."""
 
-    def __init__(self, platform: Platform, offers: ShareOfferReader | None = None) -> None:
+    def __init__(
+        self,
+        platform: Platform,
+        offers: ShareOfferReader | None = None,
+        notices: NoticeReader | None = None,
+    ) -> None:
         market = platform.find(ShareMarket)
         if market is None:
             raise NotFound(
@@ -75,6 +83,7 @@ class TradePlanner:
         self.market: ShareMarket = market
         self._platform = platform
         self._offers = offers or ShareOfferReader(platform)
+        self._notices = notices or NoticeReader(platform)
         self._coin = platform.stablecoin
 
     async def post(self, maker: Address, draft: OfferDraft) -> Plan:
@@ -108,6 +117,7 @@ class TradePlanner:
         approval = await self._approval(maker, offer, offer.shares, share, now)
         warnings = words.warn_maker(offer, await self._quotes(offer.cluster_id, now))
         warnings += await read_share_warnings(self._platform, offer.cluster_id, not offer.is_sale)
+        warnings += await self._accrued_terms(offer, buys=not offer.is_sale)
         if not offer.is_sale:
             warnings.append(STANDING_OFFER)
         return Plan.of(
@@ -145,6 +155,7 @@ class TradePlanner:
             await self._simulate(action, taker)
         warnings = words.warn_taker(terms, await self._quotes(terms.cluster_id, now))
         warnings += await read_share_warnings(self._platform, terms.cluster_id, terms.is_sale)
+        warnings += await self._accrued_terms(terms, buys=terms.is_sale)
         return Plan.of(
             approval,
             action,
@@ -192,6 +203,7 @@ class TradePlanner:
         terms = [
             *await read_share_warnings(self._platform, cluster_id, order.is_purchase),
             *words.warn_order(order, takes, quotes),
+            *await self._accrued_terms(takes[0].offer.terms, buys=order.is_purchase),
         ]
         if refusals:
             terms.append(f"A better offer is left out. {refusals[0].message}")
@@ -252,6 +264,14 @@ class TradePlanner:
             text = words.describe_take(take.offer.terms, take.units)
             steps.append(Step(self.market.address, data, text))
         return steps
+
+    async def _accrued_terms(self, offer: ShareOffer, *, buys: bool) -> list[str]:
+        reading = await newest_block(self._platform)
+        try:
+            accrued = await self._notices.accrued.read(reading, offer.cluster_id)
+        except ChainError:
+            return ["Caution: the shares’ accrued income could not be read. It goes to the buyer."]
+        return accrued_terms(accrued, offer.price_usd6, buys=buys)
 
     async def _ordered_before(
         self, book: TradeBook, taker: Address, order: Order, now: int

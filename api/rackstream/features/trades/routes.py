@@ -18,6 +18,7 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, ClusterReading
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.trades.messages import TradeRefused, describe_quote, share_count
 from rackstream.features.trades.orders import Order, Take
@@ -209,4 +210,4 @@ async def get_yield(request: Request, cluster_id: ClusterIdPath) -> YieldAnswer:
 
 def _planner(request: Request) -> TradePlanner:
     site = site_of(request)
-    return TradePlanner(site.platform, site.get(TradeCache).reader)
+    return TradePlanner(site.platform, site.get(TradeCache).reader, site.get(NoticeReader))

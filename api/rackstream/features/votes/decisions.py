@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from math import ceil
 from typing import Final
 
+from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, cluster_spec
 from rackstream.domain.revenue.debt_service import interest_up
@@ -24,6 +25,7 @@ from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import debts_of, divide_price
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS
+from rackstream.features.prepayments.messages import describe_prepaid
 from rackstream.formatting import SECONDS_A_DAY, UNIT, at_least, dollars, percent, utc
 from rackstream.types import BPS, Address, ClusterId
 
@@ -129,7 +131,8 @@ class DecisionReader:
         if spec := call.arguments("ClusterRegistry", "scheduleSpec"):
             return await self._spec_effect(cluster_spec(spec[2]))
         if sale := call.arguments("Vehicle", "windUp"):
-            division = await self._sale_effect(sale[1])
+            prepaid = await read_prepaid(self.platform, self.cluster_id, self.block)
+            division = " ".join([await self._sale_effect(sale[1]), *describe_prepaid(prepaid)])
             if (governance := await governance_of(self.vehicle)) is None:
                 return division
             floor = await governance.auction.floor_usd6(block=self.block.number)

@@ -11,13 +11,15 @@ Anybody may call `finalize`, and one call is enough, so the reporters take turns
    this machine's clock is ahead of the chain's), do nothing.
 4. Otherwise call `finalize`, which finalizes every epoch whose dispute window is over. If two
    accounts call it at the same time, the second call has no effect and costs little gas.
+   `features/reporters/finalizing.py` keeps a long backlog from overrunning an acceptance test.
 """
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Final
 
+from rackstream.chain.plan import Step
 from rackstream.clock import Clock
 from rackstream.domain.telemetry.rounds import proposer_of
 from rackstream.oracle.onchain.chain_watch import ChainWatch
@@ -25,15 +27,13 @@ from rackstream.service.transactions.sender import Call
 from rackstream.store.posted_reports import ReportStore
 from rackstream.types import ROUND_SECONDS, Address
 
-MAX_EPOCHS: Final = 48
-"""Epochs finalized in one transaction. Each takes about 20,000 gas, so they fit into any block."""
-
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Finalizer:
     """Finds metrics whose dispute window is over, when it is this reporter's turn to finalize."""
 
     account: Address
+    next_call: Callable[[int], Awaitable[tuple[str, Step] | None]]
     watch: ChainWatch
     clock: Clock
     store: ReportStore
@@ -50,16 +50,13 @@ class Finalizer:
         if self.account not in reporters:
             return None
         now = self.clock.now()
-        oracle = self.watch.oracle
         for waiting in all_waiting:
             round_ = (now - waiting.final_at) // ROUND_SECONDS
             turn = proposer_of(reporters, waiting.epoch, waiting.cluster_id + round_)
             if waiting.is_held or round_ < 0 or turn != self.account:
                 continue
-            if await oracle.finalizable(waiting.cluster_id, MAX_EPOCHS):
-                return Call(
-                    f"finalize/{waiting.cluster_id}/{waiting.epoch}",
-                    oracle.address,
-                    oracle.encode_finalize(waiting.cluster_id, MAX_EPOCHS),
-                )
+            if due := await self.next_call(waiting.cluster_id):
+                function, step = due
+                assert step.to is not None
+                return Call(f"{function}/{waiting.cluster_id}/{waiting.epoch}", step.to, step.data)
         return None

@@ -14,6 +14,7 @@ from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import MetricsOracle
 from rackstream.chain.platform import Platform
+from rackstream.chain.roles import TRANSFER_AGENT, over
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
@@ -23,6 +24,7 @@ from rackstream.features.leases import plans
 from rackstream.features.leases.reader.book import LeaseReader, read_book
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
+from tests.support.enforcement import ALL, REFERENCE, attest_replacement
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
 from tests.support.keeper import send_tasks, task_context
@@ -154,16 +156,38 @@ def test_due__overdue_hours__count_as_delivered_only_after_asking(
 
 
 def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
-    keep, record, customer, deployer, issuer
+    keep, record, terminal, customer, deployer, issuer
 ):
     coin = record.system().stablecoin
     before = coin.balanceOf(customer)
     coin.blacklist(customer, sender=deployer)
     record.system().registry.retire(1, sender=issuer)
-    assert [keep(), keep()] == [["end-lease"], []]
+    assert keep() == []
+    assert "Transfer the lease first" in terminal.run("lease end 1", customer).stderr
+    assert keep() == []
     coin.unBlacklist(customer, sender=deployer)
     assert [keep(), keep()] == [["lease-refund"], []]
     assert coin.balanceOf(customer) == before + 440 * USD
+
+
+def test_due__holder_is_lost__no_refund_until_the_spare_wallet_has_the_lease(
+    keep, books, contract, lease, customer, holder, newcomer, issuer, transfer_agent
+):
+    system = books.scenario.system
+    contract.setApprovalForAll(holder, True, sender=customer)
+    system.authority.grantRole(over(TRANSFER_AGENT, 1), transfer_agent, 0, sender=issuer)
+    books.scenario.attest(customer)
+    attest_replacement(books.scenario, customer, newcomer)
+    system.enforcement.freeze(1, customer, ALL, REFERENCE, sender=transfer_agent)
+    system.enforcement.proposeRecovery(1, customer, newcomer, REFERENCE, sender=transfer_agent)
+    travel_to_epoch(lease.from_epoch + 3)
+    for hour in range(4):
+        books.report(hour, 0)
+    system.registry.retire(1, sender=issuer)
+
+    assert keep() == []
+    contract.transferFrom(customer, holder, 1, sender=holder)
+    assert keep() == ["end-lease"]
 
 
 # -- the gateway ----------------------------------------------------------------------------------

@@ -159,7 +159,11 @@ async def plan_payee(
     except ContractReverted as refusal:
         raise TransactionRefused(explain(refusal).sentence, value=payee) from refusal
     text = f"Later claims in cluster {cluster_id} are paid to {payee}."
-    return Plan.of(Step(share.address, data, text))
+    term = (
+        "This address gets all your money from this cluster: income, the proceeds of a"
+        " sale, refunds, and the repayments of loans that you made to it."
+    )
+    return Plan.of(Step(share.address, data, text), terms=[] if payee == owner else [term])
 
 
 def describe_outcome(

@@ -7,6 +7,7 @@ which an interrupted import's payments may still wait are used up first.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -15,10 +16,12 @@ from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.signer import MAX_PENDING
 from rackstream.chain.views import IncomeKind
-from rackstream.domain.revenue.outside_income import pack_line_id
+from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
+from rackstream.domain.signing.codec import reference_of, to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict
 from rackstream.features.clusters.gpu_models import find_gpu_model
+from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
 from rackstream.features.income.plans.waterfall import note_warnings, with_note
 from rackstream.features.income.statements.lines import Line, describe_days
 from rackstream.features.platform.reader import members_of
@@ -95,6 +98,7 @@ async def plan_import(
             f"Warning: the cluster was not live yet on the days of {counted(early, 'line')}."
         )
     terms += await _size_warnings(platform, cluster_id, due)
+    terms += await _advance_warnings(platform, cluster_id, due)
     if any(line.note for line in due):
         terms += _SALES_TERMS
         terms += await note_warnings(platform, sender, cluster_id)
@@ -130,6 +134,26 @@ def _largest(due: dict[Line, int]) -> list[tuple[str, str]]:
     if others := lines[_LARGEST_LINES:]:
         facts.append((counted(len(others), "other line"), price(sum(due[line] for line in others))))
     return facts
+
+
+async def _advance_warnings(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:
+    """Suggest prepaying the largest lines for the future. A later import sees them as paid."""
+    now = await platform.now()
+    ahead = [line for line, usd6 in due.items() if is_far_ahead(usd6, line.days, now)]
+    return [
+        suggest_prepaying(
+            platform, cluster_id, usd6=due[line], days=line.days, reference=_reference_of(line)
+        )
+        for line in sorted(ahead, key=lambda line: -due[line])[:_LARGEST_LINES]
+    ]
+
+
+def _reference_of(line: Line) -> str:
+    """Return a value of `--ref` that names this line: its own text if possible, or else hex."""
+    with suppress(ValueError):
+        if payment_id(reference_of(line.reference)) == line.id:
+            return line.reference
+    return to_hex(pack_line_id(line.id, line.days))
 
 
 async def _size_warnings(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from rackstream.chain.contracts import CapitalProceeds, totals
+from rackstream.chain.contracts.prepayments import BATCH, read_prepaid, release_steps
 from rackstream.chain.plan import Plan, Step, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind, ProceedsKind
 from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
+from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.domain.revenue.sale_note import SaleNote
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
 from rackstream.features.income.reader import daily_cost, holders_part
+from rackstream.features.income.references import paid_with
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.income.statements.lines import describe_days
-from rackstream.formatting import price
+from rackstream.formatting import UNIT, cents, price
 from rackstream.types import Address, ClusterId
+
+_SMALL_RELEASE_USD6: Final = 5 * UNIT
 
 
 @rechecked
@@ -30,22 +38,31 @@ async def plan_payment(
     note: SaleNote | None = None,
 ) -> Plan:
     """Plan to pay income to a cluster, for `days` since 1970. The plan is empty if the sender has
-    already paid with the same non-zero `reference`, for whichever days."""
+    already paid or prepaid with the same non-zero `reference`, for whichever days."""
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
-    key = payment_id(reference)
-    if any(reference) and await _has_paid(platform, sender, cluster_id, key):
+    if any(reference) and sender in await paid_with(platform, cluster_id, reference):
         return Plan(
             note=f"nothing sent: {sender} has already paid cluster {cluster_id} with this reference"
         )
+    terms = await payment_terms(
+        platform,
+        sender,
+        cluster_id,
+        usd6=usd6,
+        reference=reference,
+        kind=kind,
+        days=days,
+        note=note,
+    )
     if days:
-        reference = pack_line_id(key, days)
+        reference = pack_line_id(payment_id(reference), days)
     text = f"Pay {price(usd6)} to cluster {cluster_id}."
     payment = waterfall.step("receiveIncome", cluster_id, usd6, int(kind), reference, text=text)
     return Plan.of(
         await platform.approval(sender, waterfall, usd6),
         with_note(payment, note),
-        terms=await payment_terms(platform, sender, cluster_id, kind=kind, days=days, note=note),
+        terms=terms,
     )
 
 
@@ -53,18 +70,13 @@ def with_note(payment: Step, note: SaleNote | None) -> Step:
     return replace(payment, data=payment.data + note.pack()) if note else payment
 
 
-async def _has_paid(platform: Platform, sender: Address, cluster_id: int, key: bytes) -> bool:
-    return any(
-        event.fields["payer"] == sender and payment_id(event.fields["ref"]) == key
-        for event in await totals.income(platform, cluster_id).events()
-    )
-
-
 async def payment_terms(
     platform: Platform,
     sender: Address,
     cluster_id: int,
     *,
+    usd6: int,
+    reference: bytes,
     kind: IncomeKind,
     days: range | None,
     note: SaleNote | None,
@@ -73,17 +85,34 @@ async def payment_terms(
     if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
         terms.append(
             "The next distribution keeps only the running cost up to then, and passes the rest on."
-            " For later hours, pay in parts when they begin: their running cost is up to"
+            " For later hours, use `prepay`: their running cost is up to"
             f" {price(await daily_cost(platform, cluster_id))} a day."
         )
     if days:
         terms.append(f"It counts publicly as income from outside, for {describe_days(days)}.")
+        if is_far_ahead(usd6, days, await platform.now()):
+            text = _as_typed(reference)
+            terms.append(
+                suggest_prepaying(platform, cluster_id, usd6=usd6, days=days, reference=text)
+            )
+    if any(reference):
+        published = "A hash of the reference" if days else "The reference, as you typed it,"
+        terms.append(f"{published} becomes public permanently.")
     if note:
         counts = [f"{count:,} {name}" for name, count in note.counts.items() if count is not None]
         facts = ", ".join([f"the model {note.model!r}", *counts])
         terms.append(f"This becomes public permanently, with the amount: {facts}.")
         terms += await note_warnings(platform, sender, cluster_id)
     return terms
+
+
+def _as_typed(reference: bytes) -> str:
+    text = reference.rstrip(b"\0").decode(errors="replace")
+    return (
+        text
+        if text.isprintable() and "\N{REPLACEMENT CHARACTER}" not in text
+        else to_hex(reference)
+    )
 
 
 async def note_warnings(platform: Platform, sender: Address, cluster_id: int) -> list[str]:
@@ -97,18 +126,38 @@ async def note_warnings(platform: Platform, sender: Address, cluster_id: int) ->
 
 
 async def plan_distribution(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    text = f"Distribute the income of cluster {cluster_id}."
+    """Plan to release the prepaid revenue that is due, and to distribute the cluster's income."""
+    terms = await distribution_terms(platform, cluster_id)
+    prepaid = await _releasable(platform, cluster_id)
+    # Beyond the first batch, small amounts are left to grow.
+    due = max(prepaid.due[:BATCH], prepaid.worth_releasing(_SMALL_RELEASE_USD6), key=len)
     return Plan.of(
-        platform.waterfall.step("distribute", cluster_id, text=text),
-        terms=await distribution_terms(platform, cluster_id),
+        *release_steps(platform, cluster_id, due),
+        distribution_step(platform, cluster_id),
+        terms=terms,
     )
+
+
+def distribution_step(platform: Platform, cluster_id: int) -> Step:
+    text = f"Distribute the income of cluster {cluster_id}."
+    return platform.waterfall.step("distribute", cluster_id, text=text)
+
+
+async def _releasable(platform: Platform, cluster_id: int) -> Prepaid:
+    """Read the prepayments; none during a pause, which stops releases but not distributions."""
+    prepaid = await read_prepaid(platform, cluster_id)
+    is_paused = prepaid.due and prepaid.now < await platform.waterfall.inflow_paused_until()
+    return Prepaid() if is_paused else prepaid
 
 
 async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
     """Describe what a distribution would pay the holders now, and the daily running cost."""
     await platform.cluster(cluster_id)
+    for_holders = f"holders would get {price(await holders_part(platform, cluster_id))}"
+    if due_usd6 := (await _releasable(platform, cluster_id)).due_usd6:
+        for_holders += f", plus their part of {cents(due_usd6)} in prepaid revenue that is due"
     return [
-        f"holders would get {price(await holders_part(platform, cluster_id))}",
+        for_holders,
         f"After that, running cost of up to {price(await daily_cost(platform, cluster_id))} a day"
         " is paid only from new income",
     ]

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from unicodedata import normalize
 
 from rackstream.chain.contracts import totals
+from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.outside_income import line_id, payment_id, unpack_line
 from rackstream.errors import Conflict
@@ -56,14 +57,17 @@ async def read_payments(
     platform: Platform, cluster_id: int, lines: Sequence[Line]
 ) -> dict[bytes, Paid]:
     """Read all past payments to a cluster, summed by the hash of their reference (`line_id`).
-    Raises MissingEvents."""
+    A prepayment counts in full, and its releases do not. Raises MissingEvents."""
     await platform.cluster(cluster_id)
     aliases = {
         line_id(alias) for line in lines for alias in line.aliases if alias != line.reference
     }
     payments: dict[bytes, Paid] = {}
     events = await totals.income(platform, cluster_id).events()
+    releaser = platform.find(Prepayments)
     for event in reversed(events):
+        if releaser and event.fields["payer"] == releaser.address:
+            continue
         key = payment_id(event.fields["ref"])
         paid = payments.setdefault(key, Paid())
         paid.top_ups_usd6 = paid.usd6
@@ -77,6 +81,15 @@ async def read_payments(
                 block = await platform.client.block(event.log.block_number)
                 at = block.time
             paid.on_day = at // SECONDS_A_DAY
+    listed = aliases | {line.id for line in lines}
+    for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
+        key = payment_id(prepayment.ref)
+        paid = payments.setdefault(key, Paid())
+        paid.usd6 += prepayment.amount_usd6
+        paid.on_day = paid.on_day or prepayment.deposited_at // SECONDS_A_DAY
+        # A statement seldom has a prepayment's exact days. They serve only to find a twin.
+        if key not in listed:
+            paid.days = paid.days or prepayment.days
     return payments
 
 

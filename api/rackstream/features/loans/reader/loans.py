@@ -64,6 +64,8 @@ class LoanReading:
     next_due_at: int
     next_due_usd6: int
     agent_stake_usd6: int
+    arrears_usd6: int
+    """The debt above what the schedule allows now."""
 
     @property
     def late_days(self) -> int:
@@ -134,6 +136,18 @@ class LoansReading:
         if self.omits_distributions:
             return "unknown: the node omits events"
         return "known a day after repayment begins"
+
+    @property
+    def overdue_usd6(self) -> int:
+        """The arrears of the loans that are at least a day late. The DSCR does not count them."""
+        return sum(loan.arrears_usd6 for loan in self.loans if loan.late_days)
+
+    @property
+    def claims_usd6(self) -> int:
+        """The most that the loans would take from a distribution now."""
+        return sum(
+            loan.debt_usd6 if loan.state.is_swept else loan.arrears_usd6 for loan in self.loans
+        )
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
@@ -294,6 +308,7 @@ class LoanReader:
             next_due_at=next_due_at if next_due else 0,
             next_due_usd6=next_due,
             agent_stake_usd6=agent_stake,
+            arrears_usd6=max(debt - service.scheduled_down(block.time), 0),
         )
 
     async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:

@@ -117,6 +117,7 @@ async def admit(
     """Admit a wallet: confirm which investor owns it, so that it can receive shares."""
     from rackstream.domain.signing.codec import to_hex
     from rackstream.features.shares import contract, messages, plans, reader
+    from rackstream.features.shares.contract_holders import admission_warnings
 
     person = given_investor_id(investor_id, reference, salt)
     if person is None:
@@ -129,7 +130,8 @@ async def admit(
         text = f"{wallet} is already admitted as investor {to_hex(person)}; --renew attests again"
         run.say(text, investorId=person)
         return
-    terms = messages.attestation_terms(attestation)
+    warnings = await admission_warnings(run.platform.client, wallet)
+    terms = [*messages.attestation_terms(attestation), *warnings]
     await run.send(
         await plans.admit(
             run.platform, run.address, attestation, lambda message: run.sign(message, *terms)

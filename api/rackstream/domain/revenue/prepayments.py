@@ -1,0 +1,138 @@
+"""Computes what is due of a cluster's prepaid revenue. Mirrors `Prepayments.sol`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.types import Address
+
+MIN_USD6: Final = 100 * 10**6
+MAX_DAYS: Final = 6 * 366
+
+_DAY_SECONDS: Final = 86_400
+_MIN_WAIT_SECONDS: Final = 600
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Prepayment:
+    """Revenue for the Unix seconds from `starts_at` until `ends_at`. If the cluster retires, the
+    unearned rest goes to `refund_to`, or to the cluster if that is None."""
+
+    number: int
+    payer: Address
+    ref: bytes
+    amount_usd6: int
+    starts_at: int
+    ends_at: int
+    deposited_at: int
+    refund_to: Address | None
+    released_usd6: int = 0
+    refunded_usd6: int = 0
+
+    @property
+    def held_usd6(self) -> int:
+        return self.amount_usd6 - self.released_usd6 - self.refunded_usd6
+
+    @property
+    def days(self) -> range:
+        """The days since 1970 that the period touches."""
+        return range(self.starts_at // _DAY_SECONDS, -(-self.ends_at // _DAY_SECONDS))
+
+    def earned_down_usd6(self, second: int) -> int:
+        elapsed = max(min(second, self.ends_at) - self.starts_at, 0)
+        return self.amount_usd6 * elapsed // (self.ends_at - self.starts_at)
+
+    def time_of(self, earned_usd6: int) -> int:
+        """Return the first second at which this much is earned."""
+        elapsed_up = -(-earned_usd6 * (self.ends_at - self.starts_at) // self.amount_usd6)
+        return self.starts_at + elapsed_up
+
+    def epochs_of(self, *, usd6: int, total_usd6: int, at: int) -> range:
+        """Return the hours that a release at the Unix time `at` paid for: at least one, and none in
+        the future. The release of `usd6` brought the prepayment's total to `total_usd6`."""
+        first = epoch_at(min(self.time_of(total_usd6 - usd6), at))
+        stop = epoch_at(min(self.time_of(total_usd6), at))
+        return range(first, max(stop, first + 1))
+
+
+def unpack_release(ref: bytes) -> tuple[int, int]:
+    """Decode a release's income reference into the prepayment's number and its released total."""
+    return divmod(int.from_bytes(ref), 2**128)
+
+
+@dataclass(frozen=True, slots=True)
+class Prepaid:
+    """A cluster's prepayments at the Unix time `now`, oldest first. `stops_at` is the end of a
+    retired cluster's last hour."""
+
+    prepayments: Sequence[Prepayment] = ()
+    now: int = 0
+    stops_at: int | None = None
+
+    def earned_of(self, prepayment: Prepayment) -> int:
+        """Return the part that belongs to the cluster, whether or not it is released."""
+        if self.stops_at and prepayment.refund_to is None:
+            return prepayment.amount_usd6
+        earned_usd6 = prepayment.earned_down_usd6(self.stops_at or self.now)
+        # The state can be a block newer than `now`.
+        return max(earned_usd6, prepayment.released_usd6)
+
+    def due_of(self, prepayment: Prepayment) -> int:
+        return self.earned_of(prepayment) - prepayment.released_usd6
+
+    def unearned_of(self, prepayment: Prepayment) -> int:
+        return prepayment.held_usd6 - self.due_of(prepayment)
+
+    @property
+    def open(self) -> list[Prepayment]:
+        """The prepayments that still hold money, the largest first."""
+        held = (prepayment for prepayment in self.prepayments if prepayment.held_usd6)
+        return sorted(held, key=lambda prepayment: -prepayment.held_usd6)
+
+    @property
+    def due(self) -> list[Prepayment]:
+        """The prepayments with money to release, the largest amount first."""
+        return sorted(filter(self.due_of, self.prepayments), key=self.due_of, reverse=True)
+
+    def worth_releasing(self, min_usd6: int, wait_seconds: int = 0) -> list[Prepayment]:
+        """Like `due`, but only last releases, and amounts that are large enough and have accrued
+        for long enough. More is due every second, so a loop over `due` would never end."""
+        latest = self.now - max(wait_seconds, _MIN_WAIT_SECONDS)
+
+        def is_worthwhile(prepayment: Prepayment) -> bool:
+            is_last = self.stops_at is not None or self.now >= prepayment.ends_at
+            has_waited = prepayment.time_of(prepayment.released_usd6) <= latest
+            return is_last or (has_waited and self.due_of(prepayment) >= min_usd6)
+
+        return list(filter(is_worthwhile, self.due))
+
+    @property
+    def refunds(self) -> list[Prepayment]:
+        """The prepayments whose refund can be paid now."""
+        return list(filter(self.unearned_of, self.open)) if self.stops_at else []
+
+    @property
+    def due_usd6(self) -> int:
+        return sum(map(self.due_of, self.prepayments))
+
+    @property
+    def unearned_usd6(self) -> int:
+        return sum(map(self.unearned_of, self.prepayments))
+
+    @property
+    def refundable_usd6(self) -> int:
+        return sum(self.unearned_of(held) for held in self.prepayments if held.refund_to)
+
+    @property
+    def ends_at(self) -> int | None:
+        """When the prepayments that hold 99 % of the unearned money have ended. A small prepayment
+        for the distant future cannot move this date."""
+        left_usd6 = unearned_usd6 = self.unearned_usd6
+        for prepayment in sorted(self.prepayments, key=lambda prepayment: prepayment.ends_at):
+            left_usd6 -= self.unearned_of(prepayment)
+            if 100 * left_usd6 < unearned_usd6:
+                return prepayment.ends_at
+        return None

@@ -1,0 +1,176 @@
+"""Finds the money that a cluster has earned but not distributed, and the calls that move it.
+
+A loan sees only distributed income. So it can be in default, and force a sale, while enough money
+waits in other contracts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from math import ceil
+from typing import Final
+
+from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
+from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, WaterfallState
+from rackstream.domain.revenue.waiting_money import WaitingMoney
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.clusters.outlook import cost_terms
+from rackstream.features.income.plans.waterfall import distribution_step
+from rackstream.features.leases.contract import Leases
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.loans.reader.loans import LoanReading
+from rackstream.features.payments.plans import forwarding
+from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.kit.caches import cached
+from rackstream.types import ClusterId, Epoch
+
+MIN_USD6: Final = UNIT
+"""Smaller amounts are not worth a transaction, or a mention."""
+
+
+def cure_usd6(loan: LoanReading, now: int, paid_usd6: int = 0) -> int:
+    """Compute the payment that keeps a loan out of default for a day, once it has got `paid_usd6`.
+    It is rounded up to a dollar."""
+    grace = loan.state.terms.grace_seconds
+    usd6 = loan.service.cure_up(loan.debt_usd6 - paid_usd6, now, grace, SECONDS_A_DAY)
+    return usd6 + -usd6 % UNIT
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Waiting:
+    """A cluster's waiting money at the Unix time `now`. The `steps` distribute `moved_usd6` of it.
+    `forfeits_refunds` is set if they settle leases without a statement of their downtime."""
+
+    money: WaitingMoney = field(default_factory=WaitingMoney)
+    now: int
+    steps: Sequence[Step] = ()
+    moved_usd6: int = 0
+    forfeits_refunds: bool = False
+
+    def cures_usd6(self, loans: Sequence[LoanReading]) -> list[int]:
+        """Estimate what curing each loan would still cost after the steps."""
+        parts = self._divided(loans, self.moved_usd6 if self.steps else 0)
+        return [
+            cure_usd6(loan, self.now, usd6) if loan.is_in_default else 0
+            for loan, usd6 in zip(loans, parts, strict=True)
+        ]
+
+    def could_cure(self, loans: Sequence[LoanReading]) -> bool:
+        """Whether all the waiting money, once it can be moved, would end every default."""
+        parts = self._divided(loans, self.money.total_usd6)
+        return any(parts) and not any(
+            loan.service.cure_up(loan.debt_usd6 - usd6, self.now, loan.state.terms.grace_seconds, 0)
+            for loan, usd6 in zip(loans, parts, strict=True)
+            if loan.is_in_default
+        )
+
+    def _divided(self, loans: Sequence[LoanReading], usd6: int) -> list[int]:
+        return self.money.for_loans([loan.arrears_usd6 for loan in loans], usd6)
+
+
+@dataclass(slots=True)
+class _Rent:
+    movable_usd6: int = 0
+    recent_usd6: int = 0
+    settlements: list[Step] = field(default_factory=list)
+
+
+class WaitingReader:
+    """Reads waiting money, and caches it per block. Raises Unavailable or ChainError."""
+
+    def __init__(self, platform: Platform, leases: LeaseCache | None = None) -> None:
+        self._platform = platform
+        self._leases = leases or LeaseCache(platform)
+        self._turn = asyncio.Lock()
+
+    @cached()
+    async def read(self, block: Block, cluster_id: ClusterId) -> Waiting:
+        return await self._read(block, cluster_id, await self._stuck(block, cluster_id))
+
+    @cached()
+    async def without_stuck(self, block: Block, cluster_id: ClusterId) -> WaitingMoney:
+        """Leave out stuck payments, which are rare, and take a search of past events."""
+        return (await self._read(block, cluster_id, [])).money
+
+    async def _read(
+        self, block: Block, cluster_id: ClusterId, stuck: Sequence[StuckPayment]
+    ) -> Waiting:
+        platform = self._platform
+        state, paused_until, prepaid, rent = await asyncio.gather(
+            platform.waterfall.state(cluster_id, block=block.number),
+            platform.waterfall.read("inflowPausedUntil", block=block.number),
+            read_prepaid(platform, cluster_id, block),
+            self._rent(block, cluster_id),
+        )
+        money = WaitingMoney(
+            rent_usd6=rent.movable_usd6,
+            recent_rent_usd6=rent.recent_usd6,
+            prepaid_usd6=prepaid.due_usd6,
+            stuck_usd6=sum(payment.amount_usd6 for payment in stuck),
+            undistributed_usd6=state.undistributed,
+            costs_usd6=await self._unpaid_costs(block, cluster_id, state),
+        )
+        is_paused = block.time < paused_until
+        steps = []
+        if not is_paused:
+            if rent.movable_usd6 >= MIN_USD6:
+                steps += [*rent.settlements, platform.get(Leases).pass_rent(cluster_id)]
+            steps += release_steps(platform, cluster_id, prepaid.worth_releasing(MIN_USD6))
+            steps += [forwarding(platform, payment) for payment in stuck]
+        if steps or state.undistributed >= MIN_USD6:
+            steps.append(distribution_step(platform, cluster_id))
+        return Waiting(
+            money=money,
+            now=block.time,
+            steps=steps,
+            moved_usd6=state.undistributed if is_paused else money.movable_usd6,
+            forfeits_refunds=bool(rent.settlements) and not is_paused,
+        )
+
+    async def _rent(self, block: Block, cluster_id: ClusterId) -> _Rent:
+        book = await self._leases.leases(block)
+        rent = _Rent(movable_usd6=book.due_usd6(cluster_id))
+        now = epoch_at(block.time)
+        for lease in book.leases_in(cluster_id):
+            earned_usd6 = lease.unsettled_before_usd6(now)
+            if earned_usd6 < MIN_USD6:
+                continue
+            contract = self._platform.get(Leases)
+            until = await contract.read("overdueUntil", lease.lease_id, block=block.number)
+            overdue_usd6 = lease.unsettled_before_usd6(until)
+            rent.movable_usd6 += overdue_usd6
+            rent.recent_usd6 += earned_usd6 - overdue_usd6
+            if overdue_usd6:
+                rent.settlements.append(contract.settle_overdue(lease.lease_id))
+        return rent
+
+    @cached_property
+    def _payments(self) -> StuckPaymentFinder:
+        return StuckPaymentFinder(self._platform)
+
+    async def _stuck(self, block: Block, cluster_id: ClusterId) -> list[StuckPayment]:
+        async with self._turn:
+            await self._payments.follow(block.number, step_blocks=block.number + 1)
+            found = await self._payments.find(cluster_id)
+        return [
+            paid for paid in found if paid.open_at <= block.time and paid.amount_usd6 >= MIN_USD6
+        ]
+
+    async def _unpaid_costs(
+        self, block: Block, cluster_id: ClusterId, state: WaterfallState
+    ) -> int:
+        """Before its first income or distribution, the waterfall reports no cost. The highest
+        possible cost stands in for it then."""
+        if state.received or state.operator_shortfall:
+            return state.operator_shortfall
+        registry = self._platform.registry
+        first, _ = await registry.epoch_range(cluster_id, block=block.number)
+        spec, _ = await registry.spec_at(cluster_id, epoch_at(block.time), block=block.number)
+        seconds = max(block.time - epoch_start(Epoch(first)), 0) if first else 0
+        return ceil(cost_terms(spec).max_cost(seconds))

@@ -1,0 +1,104 @@
+"""A cluster is not sold for a default that its own money could cure."""
+
+import pytest
+from ape import chain
+
+from rackstream.features.auctions.tasks import AuctionTasks
+from rackstream.formatting import utc
+from tests.support.owners import days_later, deployment, get, keep, life, owned  # noqa: F401
+from tests.support.pages import text_of
+from tests.support.scenario import USD
+
+# ruff: noqa: F811
+
+
+@pytest.fixture
+def wait_with(terminal, owned, life, customer, operator, relayer):
+    """Lets rent or a prepayment wait for 100 days. By then, a forced auction can close."""
+
+    def wait(*, rent=0, prepaid=0, lease_days=(0, 200)):
+        life.give_usd(customer, 10**6 * USD)
+        life.give_usd(relayer, 250_000 * USD)
+        if rent:
+            first, days = lease_days
+            start = utc((chain.pending_timestamp // 3_600 + 2 + 24 * first) * 3_600)[:16]
+            size = f"--gpus 8 --hours {24 * days} --start '{start}'"
+            offer = terminal.json(f"lease offer 1 --price {rent} {size}", operator)["offerId"]
+            terminal.ok(f"lease rent {offer} {size}", customer)
+        if prepaid:
+            terminal.ok(f"income prepay 1 --dollars {prepaid} --days 200", customer)
+        days_later(70)
+        terminal.ok("auction enforce 1 --amount 250000", relayer)
+        days_later(30)
+
+    return wait
+
+
+def default_notice(terminal):
+    notices = terminal.json("cluster view 1")["notices"]
+    return next(notice for notice in notices if notice["kind"] == "default")
+
+
+def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
+    terminal, wait_with, keep, get
+):
+    wait_with(prepaid=200_000)
+    assert "of due prepayments" in default_notice(terminal)["text"]
+    assert "should end the default" in default_notice(terminal)["text"]
+    assert "could cure the default" in terminal.run("auction close 1 --dry-run").stderr
+    assert "The buyer gets none of this money" in text_of(get("/cluster/1/auction")[0].text)
+    assert "Arrears" in terminal.ok("loan view 1")
+
+    assert keep(AuctionTasks)[0] == ["cure", "cure"]
+    assert keep(AuctionTasks)[0] == ["expire-auction"]
+
+
+def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(wait_with, keep):
+    wait_with(prepaid=2_000)
+
+    assert keep(AuctionTasks)[0] == ["cure", "cure", "close-auction"]
+
+
+def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
+    terminal, wait_with, life, holder
+):
+    wait_with(prepaid=40_000)
+    coin = life.system.stablecoin
+    life.give_usd(holder, 50_000 * USD)
+    before = coin.balanceOf(holder)
+    appraisal = terminal.json("auction view 1")["appraisal"]
+    rest = int(appraisal["restUsd6"])
+    assert 0 < rest < int(appraisal["cureUsd6"]) - 10_000 * USD
+
+    assert "add --pay-rest" in terminal.ok("auction cure 1", holder)
+    assert coin.balanceOf(holder) == before
+    terminal.ok("auction cure 1 --pay-rest", holder)
+
+    assert before - coin.balanceOf(holder) == pytest.approx(rest, abs=10 * USD)
+    assert terminal.json("auction view 1")["stage"] == "none"
+
+
+def test_cure__on_the_page__takes_a_wallet_through_every_step(terminal, wait_with, get, holder):
+    wait_with(rent=2, prepaid=200_000)
+    actions = []
+    step = {"hasMore": True}
+    while step["hasMore"] and len(actions) < 9:
+        step = get(f"/portfolio/{holder}/cure/1?clusters=1")[0].json()
+        sent = holder.transfer(step["to"], 0, data=step["data"])
+        path = (
+            f"/portfolio/{holder}/transaction/{sent.txn_hash}?to={step['to']}&data={step['data']}"
+        )
+        assert get(path)[0].json()["hasSucceeded"]
+        actions.append(step["action"].split()[0])
+
+    assert list(dict.fromkeys(actions)) == ["Settle", "Pass", "Release", "Distribute", "End"]
+    assert terminal.json("auction view 1")["stage"] == "none"
+
+
+def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, keep):
+    wait_with(rent=90, lease_days=(90, 9))
+
+    sent, warnings = keep(AuctionTasks)
+
+    assert (sent, keep.metric("auction_held")) == ([], 1)
+    assert "lease settle" in warnings

@@ -1,0 +1,221 @@
+"""`rackstream income prepay`, and everything that releases, refunds or reads a prepayment."""
+
+import asyncio
+import re
+from functools import partial
+
+import pytest
+from ape import chain
+
+from rackstream.audit.checks.finding import Outcome
+from rackstream.audit.checks.prepayments import PrepaymentCheck
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import prepayments as wrapper
+from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
+from rackstream.features.income.tasks import DistributionTasks
+from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
+from rackstream.formatting import utc
+from tests.support.owners import days_later, deployment, get, keep, life  # noqa: F401
+from tests.support.pages import text_of
+from tests.support.raising import DAY
+from tests.support.scenario import SHARE, USD
+from tests.support.web import EXAMPLES, shape_of
+
+# ruff: noqa: F811
+
+YEAR = "income prepay 1 --dollars 360000 --days 360"
+HOURLY = partial(DistributionTasks, interval_seconds=3_600)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def system(life, holder, customer, operator):
+    life.attest(holder)
+    life.live_cluster([holder], [1_000 * SHARE])
+    for payer in (customer, operator):
+        life.give_usd(payer, 10**6 * USD)
+    days_later(1)
+    return life.system
+
+
+def date(days):
+    return utc(chain.pending_timestamp + days * DAY)[:10]
+
+
+def about(dollars):
+    """A year's prepayment earns $1 in 86 seconds, and the chain's clock runs on."""
+    return pytest.approx(dollars * USD, abs=10 * USD)
+
+
+def test_prepay__a_year__is_released_by_the_day_and_shown(terminal, system, get, customer):
+    terms = " ".join(terminal.json(f"{YEAR} --ref INV-7", customer)["terms"])
+    assert f"{customer} gets the unearned rest" in terms
+    assert "outages are not refunded" in terms
+    days_later(10)
+
+    page, answer = get("/cluster/1", "/v1/clusters/1/prepayments")
+    assert shape_of(answer.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/prepayments"])
+    assert int(answer.json()["dueUsd6"]) == about(10_000)
+    for shown in (text_of(page.text), terminal.ok("cluster view 1")):
+        assert re.search(r"\$349,99\d\.\d\d of revenue is prepaid", shown)
+        assert "the rest is refunded" in shown
+
+    terminal.ok("income distribute 1")
+    state = system.waterfall.state(1)
+    assert (state.received, state.undistributed) == (about(10_000), 0)
+    sales = [int(row["incomeUsd6"]) for row in terminal.json("cluster sales 1")["rows"]]
+    assert sum(sales) == state.received
+    assert sales[1:9] == [about(1_000)] * 8
+
+
+def test_limits__of_the_package__are_the_contracts(system):
+    contract = system.prepayments
+    assert (contract.MIN_USD6(), contract.MAX_SECONDS()) == (MIN_USD6, MAX_DAYS * DAY)
+    assert contract.MAX_USD6() < 2**64
+
+
+@pytest.mark.parametrize("first", range(3))
+def test_reference__paid_in_one_way__is_paid_in_no_other(
+    terminal, system, operator, tmp_path, first
+):
+    file = tmp_path / "income.csv"
+    file.write_text(f"date,amount,reference\n{date(0)},360000,A\n")
+    ways = [f"{YEAR} --ref A", "income pay 1 --dollars 360000 --ref A", f"income import 1 {file}"]
+    terminal.ok(ways[first], operator)
+    days_later(1)
+    terminal.ok("income distribute 1")
+
+    said = [terminal.ok(way, operator) for way in ways]
+
+    assert system.stablecoin.balanceOf(operator) == 640_000 * USD
+    assert "1 paid before, 0 changed" in said[-1]
+
+
+@pytest.mark.parametrize("reference", ["'A 1'", "''"])
+def test_prepay__may_be_a_repetition__needs_again(terminal, system, customer, operator, reference):
+    line = f"{YEAR} --ref {reference}"
+    terminal.ok(line, customer if reference == "''" else operator)
+
+    assert "--again" in terminal.refused(line, customer)
+    terminal.ok(f"{line} --again", customer)
+    assert system.prepayments.prepaymentCount(1) == 2
+
+
+@pytest.mark.parametrize("reference", ["Acme's year", "x" * 40])
+def test_import__line_for_next_year__suggests_a_command_that_pays_it(
+    terminal, system, operator, tmp_path, reference
+):
+    file = tmp_path / "income.csv"
+    file.write_text(
+        f"date,amount,reference,period start,period end\n"
+        f"{date(0)},9000,{reference},{date(0)},{date(359)}\n"
+    )
+    said = terminal.run(f"income import 1 {file} --dry-run", operator).stderr
+
+    terminal.ok(re.search(r"`rackstream (income prepay .*)`", said)[1], operator)
+
+    assert "1 paid before" in terminal.ok(f"income import 1 {file}", operator)
+    assert system.stablecoin.balanceOf(system.prepayments) == 9_000 * USD
+
+
+def test_pay__terms__suggest_prepaying_only_beyond_a_month(terminal, customer):
+    def terms(options):
+        line = f"income pay 1 --dollars 900 --ref A --dry-run {options}"
+        return " ".join(terminal.json(line, customer)["terms"])
+
+    assert "as you typed it, becomes public" in terms("")
+    assert "prepay" not in terms(f"--first-day {date(0)} --last-day {date(30)}")
+    assert "prepay 1 --dollars 900.00" in terms(f"--first-day {date(0)} --last-day {date(89)}")
+
+
+def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, customer, issuer):
+    for options, reason in {
+        "--dollars 99.99": "at least $100.00, not $99.99",
+        f"--start {date(-361)}": "the period ended",
+        f"--start {date(2_000)}": "must end by",
+        f"--refund-to {system.leases.address}": "would be lost",
+        "--refund-to TEST::3 --no-refund": "exclude each other",
+        "--dollars 2000000": "has $1,000,000.00",
+    }.items():
+        assert reason in terminal.refused(f"{YEAR} {options}", customer)
+    system.registry.retire(1, sender=issuer)
+    assert "cannot be prepaid" in terminal.refused(YEAR, customer)
+
+
+def test_distribute__during_a_pause__leaves_the_release_out(
+    terminal, system, keep, customer, guardian
+):
+    terminal.ok(YEAR, customer)
+    days_later(2)
+    system.waterfall.pauseInflow(DAY, sender=guardian)
+
+    assert len(terminal.json("income distribute 1")["steps"]) == 1
+    assert keep(HOURLY)[0] == []
+
+
+def test_keeper__many_prepayments__releases_the_largest_first_then_distributes(
+    system, keep, customer, monkeypatch
+):
+    monkeypatch.setattr(wrapper, "BATCH", 2)
+    monkeypatch.setattr(wrapper, "_PAGE", 2)
+    contract, now = system.prepayments, chain.pending_timestamp
+    system.stablecoin.approve(contract, 10**6 * USD, sender=customer)
+    for number, dollars in enumerate([100, 3_600, 7_200, 360_000]):
+        period = now, now + 360 * DAY
+        contract.deposit(1, dollars * USD, *period, customer, number.to_bytes(32), sender=customer)
+    days_later(1)
+
+    def released():
+        return [bool(held.releasedUsd6) for held in contract.prepayments(1, 0, 9)]
+
+    assert (keep(HOURLY)[0], released()) == (["release-prepaid"], [False, False, True, True])
+    assert [keep(HOURLY)[0] for _ in range(3)] == [["release-prepaid"], ["distribute"], []]
+    assert released() == [False, True, True, True]
+
+
+def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
+    terminal, system, keep, deployment, customer, operator, issuer, newcomer, deployer
+):
+    coin = system.stablecoin
+    for payer in (customer, operator):
+        terminal.ok(YEAR, payer)
+    terminal.ok("income prepay 1 --dollars 500 --days 500 --refund-to TEST::3", operator)
+    days_later(90)
+    terminal.ok("income distribute 1")
+    assert "No refund is due" in terminal.ok("income refund-prepayments 1", customer)
+    system.registry.retire(1, sender=issuer)
+    assert re.search(r"\$409\.9\d+ refunded", terminal.ok("income refund-prepayments 1", operator))
+
+    coin.blacklist(customer, sender=deployer)
+    sent, warnings = keep(PrepaymentRefundTasks)
+    assert (sent, "is blacklisted" in warnings) == ([], True)
+    assert "Only" in terminal.refused(f"income redirect-refund 1 1 --to {newcomer}", operator)
+    terminal.ok(f"income redirect-refund 1 1 --to {newcomer}", customer)
+    assert keep(PrepaymentRefundTasks) == (["refund-prepayment"], "")
+    terminal.ok("income distribute 1")
+
+    assert 269_950 * USD < coin.balanceOf(newcomer) < 270_000 * USD
+    assert (coin.balanceOf(operator), coin.balanceOf(system.prepayments)) == (639_500 * USD, 0)
+    assert asyncio.run(audited(deployment)) == [Outcome.AGREES] * 10
+
+
+async def audited(deployment):
+    client = ChainClient(chain.provider.http_uri, chain_id=int(chain.chain_id))
+    try:
+        check = PrepaymentCheck(Platform(client, deployment), [1], await client.block())
+        return [finding.outcome async for finding in check.findings()]
+    finally:
+        await client.close()
+
+
+def test_payers__related_party_prepays__its_releases_are_related(
+    terminal, system, customer, issuer
+):
+    system.related.declare(1, customer, 0, bytes(32), sender=issuer)
+    terminal.ok(YEAR, customer)
+    days_later(4)
+    terminal.ok("income distribute 1")
+
+    payers = terminal.json("cluster view 1")["payers"]
+
+    assert int(payers["relatedUsd6"]) == system.waterfall.state(1).received == about(4_000)
