@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
+import pytest
 from rich.console import Console
 
 from rackstream.__main__ import main
@@ -46,7 +47,9 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
     assert "Outbid and refunded: $896,000." in shown
     assert "the holders refused to sell" in shown
     assert "Contracts and exact model agree" in shown
-    assert json.dumps(as_json(outcome, ()))
+    figures = json.loads(json.dumps(as_json(outcome, ())))
+    senior, junior = figures["lendersIrrBps"]
+    assert figures["holdersIrrBps"] < junior < 0 < senior
     draw_outcome(outcome, tmp_path / "chart.png")
     assert (tmp_path / "chart.png").stat().st_size > 20_000
 
@@ -70,6 +73,9 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
     assert back.income == before.income
     assert back.holders > 0
     assert 0 < outcome.dismissed_operator < outcome.operator
+    # 10 % and 15 %, compounded about monthly. The new loan is too young for an annual rate.
+    rates = as_json(outcome, ())["lendersIrrBps"]
+    assert rates == [pytest.approx(1_047, abs=5), None, pytest.approx(1_608, abs=10)]
     old, new, _ = outcome.lenders
     assert old.still_owed == 0 < new.lent == outcome.refinanced
     assert refinanced.lenders[0] == 0 < refinanced.lenders[1] < before.lenders[0]

@@ -16,11 +16,10 @@ from typing import Any, Final, ParamSpec
 
 import click
 from rich.console import Console
-from web3.contract import Contract
 
 from rackstream.chain.record.verification import OtherLocalChain
 from rackstream.console import local_network
-from rackstream.console.results import Record, Rows, is_at_terminal, result_of
+from rackstream.console.results import is_at_terminal, result_of
 from rackstream.console.wallets import account_of, address_of, default_account
 from rackstream.errors import UnknownCluster
 from rackstream.kit.cli.failures import describe_error
@@ -92,7 +91,7 @@ class VerbConsole:
         self._account = account
         self._opened = ExitStack()
 
-    def verbs(self) -> Mapping[str, Callable[..., Rows | Record | Contract | None]]:
+    def verbs(self) -> Mapping[str, Callable[..., object]]:
         """Return the console's functions by name."""
         return {name: self._as_verb(getattr(self, name)) for name in EXAMPLES}
 
@@ -120,16 +119,14 @@ class VerbConsole:
     def _id(self, cluster: ClusterName) -> int:
         return self._runner().cluster_id(cluster)
 
-    def _as_verb(
-        self, method: Callable[..., Any]
-    ) -> Callable[..., Rows | Record | Contract | None]:
+    def _as_verb(self, method: Callable[..., Any]) -> Callable[..., object]:
         """Wrap a method as a verb, which sends orders, returns plain data, and prints errors."""
         parameters = inspect.signature(method).parameters
         has_own_yes = "yes" in parameters
         aliases = values.cluster_alias(parameters)
 
         @wraps(method)
-        def verb(*arguments: object, **options: object) -> Rows | Record | Contract | None:
+        def verb(*arguments: object, **options: object) -> object:
             yes = has_own_yes or options.pop("yes", False)
             options = {aliases.get(name, name): value for name, value in options.items()}
             try:
@@ -138,9 +135,8 @@ class VerbConsole:
                     if isinstance(found, Order):
                         may_ask = method.__name__ in _ALWAYS_ASK or is_at_terminal()
                         found = send_order(found, asks=may_ask and not yes)
-                    if isinstance(found, Contract | None):
-                        return found
-                    return result_of(found if isinstance(found, Printout) else found.printout)
+                    printout = getattr(found, "printout", found)
+                    return result_of(printout) if isinstance(printout, Printout) else found
             except UnknownCluster as error:
                 self._print(f"{error.message}: clusters() lists all clusters", "red")
             except OtherLocalChain as error:

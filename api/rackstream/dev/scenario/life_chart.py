@@ -205,7 +205,7 @@ def _share(axes: Any, outcome: LifeOutcome) -> None:
     axes.plot(numbers, earned, color=GREEN, linewidth=2, label="income so far")
     price = plan.share_price_usd6 / USD
     axes.axhline(price, color=MUTED, linewidth=1, linestyle="--", label="price of a share")
-    axes.set_title("Income a share, dollars")
+    axes.set_title("Income per share, dollars")
     axes.set_ylim(0, max(price, *earned) * 1.25)
     if outcome.sale is not None:
         whole = sum(investor.received for investor in outcome.investors) / plan.shares / USD

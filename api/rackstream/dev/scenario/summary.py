@@ -78,7 +78,7 @@ def _rate(bps: int | None) -> str:
 def _facts(outcome: LifeOutcome) -> str:
     plan = outcome.plan
     months = max(len(outcome.months) - 1, 0)
-    facts = [f"{plan.gpus:,} GPUs for {_short(plan.price_usd6)}"]
+    facts = [f"{plan.gpus:,} GPUs for {_short(plan.price_usd6)}", f"{plan.shares:,} shares"]
     if months:
         facts += [f"{months} months", f"{outcome.reports:,} hourly reports"]
     return ", ".join(facts)
@@ -92,7 +92,6 @@ def _table(title: str, columns: Sequence[str]) -> Table:
 
 
 def _people(outcome: LifeOutcome) -> Table:
-    plan = outcome.plan
     paid = sum(investor.paid for investor in outcome.investors)
     received = sum(investor.received for investor in outcome.investors)
     table = _table(
@@ -100,7 +99,7 @@ def _people(outcome: LifeOutcome) -> Table:
         ("", "paid", "got", "per share", "paid back", "IRR", "still owed"),
     )
     table.add_row(
-        f"holders of {plan.shares:,} shares",
+        "holders",
         _short(paid),
         _short(received),
         dollars(outcome.per_share(received)),
@@ -119,9 +118,9 @@ def _people(outcome: LifeOutcome) -> Table:
     if outcome.ending is LifeEnding.NOT_DELIVERED:
         table.add_row("supplier", "", _short(outcome.supplier))
         return table
-    table.add_row("operator (running costs)", "", _short(outcome.operator))
+    table.add_row("operator", "", _short(outcome.operator))
     if outcome.reserve:
-        table.add_row("reserve for replacements", "", _short(outcome.reserve))
+        table.add_row("reserve", "", _short(outcome.reserve))
     return table
 
 

@@ -1,12 +1,13 @@
 """Computes the internal rate of return (IRR) of dated cash flows, as a spreadsheet's XIRR does.
 
-A year has 365 days. The search uses floats, because no amount of money depends on its result.
+A year has 365 days. The search is for the logarithm of the growth per second.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Sequence
+from decimal import Context, Decimal, localcontext
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from rackstream.domain.revenue.debt_service import YEAR_SECONDS
@@ -15,11 +16,13 @@ from rackstream.types import BPS
 MIN_DAYS: Final = 90
 """A shorter period is not annualised: a spread of 2 % in one week would read as −65 % a year."""
 
-_MAX_GROWTH: Final = 16.0
-"""The search's limit, as the logarithm of the annual growth factor: about nine million times."""
+_FIRST_RATE: Final = Decimal("1e-9")
+_MAX_RATE: Final = Decimal("5e-7")
+"""Per second. In a year, these rates add 3 %, and multiply the money by seven million."""
 
-_FIRST_STEP: Final = 1 / 32
-_PRECISION: Final = 1e-10
+_WIDENING: Final = Decimal("1.5")
+_HALF: Final = Decimal("0.5")
+_PRECISION: Final = Decimal("1e-17")
 
 
 class CashFlow(NamedTuple):
@@ -47,31 +50,36 @@ def irr_bps(flows: Sequence[CashFlow]) -> int | None:
     if not gain:
         return 0
     sign = 1 if gain > 0 else -1
-    moved = sorted(flow for flow in flows if flow.usd6)
-    # Seen from this end, no discount factor exceeds 1, so none overflows.
-    origin = moved[0] if gain > 0 else moved[-1]
-    terms = [(abs(flow.time - origin.time) / YEAR_SECONDS, sign * flow.usd6) for flow in moved]
-    growth = _first_root(terms)
-    if growth is None:
-        return None if gain > 0 else -BPS
-    return round(math.expm1(sign * growth) * BPS)
+    # A loss is a gain with the signs reversed, and with time running backwards.
+    mirrored = sorted(CashFlow(sign * flow.time, sign * flow.usd6) for flow in flows if flow.usd6)
+    with localcontext(Context(prec=34)):
+        rate = _first_root(mirrored)
+        if rate is None:
+            return None if gain > 0 else -BPS
+        return round((sign * rate * YEAR_SECONDS).exp() * BPS) - BPS
 
 
-def _first_root(terms: Sequence[tuple[float, int]]) -> float | None:
-    """Find a positive rate that discounts these (years, amount) pairs from a positive sum to 0."""
+def _first_root(flows: Sequence[CashFlow]) -> Decimal | None:
+    """Find a positive rate that discounts these flows from a positive sum to zero."""
+    steps = [(later.time - flow.time, flow.usd6) for flow, later in pairwise(flows)]
 
-    def is_too_low(rate: float) -> bool:
-        return sum(usd6 * math.exp(-rate * years) for years, usd6 in terms) > 0
+    def is_too_low(rate: Decimal) -> bool:
+        per_second = (-rate).exp()
+        discounts = {gap: per_second**gap for gap in {gap for gap, _ in steps}}
+        present_value = Decimal(flows[-1].usd6)
+        for gap, usd6 in reversed(steps):
+            present_value = present_value * discounts[gap] + usd6
+        return present_value > 0
 
-    low = 0.0
-    high = _FIRST_STEP
+    low = Decimal(0)
+    high = _FIRST_RATE
     while is_too_low(high):
-        if high > _MAX_GROWTH:
+        if high > _MAX_RATE:
             return None
         low = high
-        high *= 1.5
+        high *= _WIDENING
     while high - low > _PRECISION:
-        middle = (low + high) / 2
+        middle = (low + high) * _HALF
         if is_too_low(middle):
             low = middle
         else:
