@@ -366,16 +366,6 @@ def test_inits__but_those_that_export_names__hold_a_docstring_alone():
     assert not wrong
 
 
-def test_scripts__but_deploy__only_name_a_command_of_the_package():
-    def names_a_command(path: Path) -> bool:
-        modules = {module for _, module in python_imports(path)}
-        is_own = all(module.startswith("rackstream.") for module in modules)
-        return is_own and any(module.endswith((".cli", ".old_command")) for module in modules)
-
-    others = [path.name for path in ROOT.glob("scripts/*.py") if not names_a_command(path)]
-    assert others == ["deploy.py"]
-
-
 def test_paths__in_the_package__never_lead_above_it():
     """Where it is installed, there is no repository around it."""
     wrong = [

@@ -33,6 +33,7 @@ from scripts._toolchain.reference import rest_documents
 from tests.compatibility.file_keys import files
 from tests.support.command_tree import find_command
 from tests.support.public import SETTINGS, contract_abis
+from tests.support.scripts import SCRIPTS, script
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = Path(__file__).with_name("released")
@@ -121,9 +122,8 @@ def _is_demand(line: str) -> bool:
 
 def scripts() -> Iterator[str]:
     """`ape run NAME`: options and arguments of every script."""
-    for path in sorted((ROOT / "scripts").glob("*.py")):
-        name = path.stem
-        command = import_module(f"scripts.{name}").cli
+    for name in SCRIPTS:
+        command = script(name)
         yield f"ape run: has {name}"
         if isinstance(command, ConnectedProviderCommand):
             yield f"{name}: --network takes a value"
@@ -173,8 +173,8 @@ def _of_command(path: str, command: click.Command) -> Iterator[str]:
 
 def commands() -> Iterator[str]:
     """`rackstream NAME` and `rackstream run NAME`, with the options that their help shows."""
-    scripts = sorted({path.stem for path in (ROOT / "scripts").glob("*.py")} - {"demo", "up"})
-    for name in ("console", "demo", "scenario", "up", *(f"run {script}" for script in scripts)):
+    scripts = sorted(set(SCRIPTS) - {"demo", "up"})
+    for name in ("console", "demo", "scenario", "up", *(f"run {alias}" for alias in scripts)):
         status, text = _help_of(name)
         if status in (0, None):
             yield f"rackstream: has {name}"

@@ -14,7 +14,6 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import cache, partial
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +29,7 @@ from rackstream.store.postgres_programs import wheel_programs
 from tests.compatibility.interface import RELEASES, ROOT
 from tests.support.forked import ForkedProgram
 from tests.support.ports import standing_ports
+from tests.support.scripts import script
 
 CHAIN_ID = 31337
 MNEMONIC = "test test test test test test test test test test test junk"
@@ -179,7 +179,7 @@ class Stored:
         """`ape run NAME`, in this process."""
         network = ["--network", f"ethereum:local:{self.chain_url}"]
         place = ["--deployments", str(self.deployments)]
-        command = import_module(f"scripts.{name}").cli
+        command = script(name)
         command.main([*network, *place, *arguments], standalone_mode=False)
 
     # -- services ---------------------------------------------------------------------------------

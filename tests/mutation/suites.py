@@ -169,7 +169,7 @@ class Suites:
         command = (sys.executable, "-m", "tests.mutation.run_pytest", *tests)
         inputs = {
             file
-            for file in self._below("contracts/", "scripts/_lib/", "api/", "tests/support/")
+            for file in self._below("contracts/", "api/", "tests/support/")
             | self._below(*(test if test.endswith(".py") else f"{test}/" for test in tests))
             | self._below(*(f"{Path(test).parent}/conftest.py" for test in tests))
             | self._below("tests/model/", "tests/conftest.py", "pyproject.toml", *_SETTINGS)

@@ -2,9 +2,10 @@
 
 import shlex
 import sys
-from importlib import import_module
 
 from ape.logging import logger
+
+from tests.support.scripts import script
 
 STEP = "-- done --\n"
 """Printed after each line."""
@@ -14,7 +15,7 @@ if __name__ == "__main__":
     for line in sys.stdin:
         name, *arguments = shlex.split(line)
         try:
-            import_module(f"scripts.{name}").cli.main([*arguments, "--network", sys.argv[1]])
+            script(name).main([*arguments, "--network", sys.argv[1]])
         except SystemExit as done:
             if done.code:
                 raise

@@ -1,4 +1,4 @@
-"""Makes ape's habits work on a local chain that was started before the console."""
+"""Makes ape's usual commands work on a local chain that was started before the console."""
 
 from __future__ import annotations
 

@@ -303,4 +303,23 @@ def test_ape_run__help__lists_the_scripts_without_their_aliases():
     shown = run_forked("tests.support.ape_command", "run", "--help", cwd=ROOT, env=dict(os.environ))
 
     listed = shown.stdout.partition("Commands:\n")[2]
-    assert [line.split()[0] for line in listed.splitlines()] == ["demo", "deploy", "up"]
+    assert [line.split()[0] for line in listed.splitlines()] == ["aliases", "demo", "deploy", "up"]
+
+
+def test_ape_run__an_old_name__sends_its_transaction_however_it_is_called(node, tmp_path):
+    node.start()
+    network = f"ethereum:local:{node.url}"
+    terminal = Terminal(network, tmp_path)
+    terminal.walk("deploy")
+    height = int(node.rpc("eth_blockNumber"), 16)
+    mint = ["--to", "TEST::1", "--dollars", "5"]
+
+    assert terminal.ape("run", "mint_test_usd", *mint).returncode == 0
+    assert terminal.ape("run", "scripts/mint_test_usd.py", *mint).returncode == 0
+    assert "$5.00" in terminal.ape("run", "-I", "mint_test_usd", *mint).stdout
+    # Ape looks for scripts only in the current folder, so a subfolder needs `rackstream run`.
+    words = ["run", "mint_test_usd", *mint, "--network", network, f"--deployments={tmp_path}"]
+    assert run_forked("rackstream", *words, cwd=ROOT / "docs", env=os.environ).returncode == 0
+
+    assert int(node.rpc("eth_blockNumber"), 16) == height + 4
+    assert "No such command" in terminal.ape("run", "mint_real_usd").stderr

@@ -15,10 +15,7 @@ from rackstream.kit.cli.nouns import SETTINGS, Group
 
 def old_command(name: str) -> click.Command:
     module = import_module(f"rackstream.cli.legacy.{OLD_SPELLINGS[name].feature}")
-    command = cast(click.Command, getattr(module, name))
-    # `ape run --help` then lists only the real scripts.
-    command.hidden = True
-    return command
+    return cast(click.Command, getattr(module, name))
 
 
 class _OldCommands(Group):
@@ -36,13 +33,13 @@ class _OldCommands(Group):
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Commands, and their spelling now"):
+        with formatter.section("Commands, and their current names"):
             formatter.write_dl([(name, OLD_SPELLINGS[name].now) for name in sorted(OLD_SPELLINGS)])
 
 
 @click.group(cls=_OldCommands, context_settings=SETTINGS)
 def cli() -> None:
-    """The aliases of the commands. They ignore profiles.
+    """Run a command by its old name. These aliases ignore profiles.
 
     Without --network, a command starts a temporary local chain, which ends with the command. For
     the chain of `rackstream up`: --network ethereum:local:http://127.0.0.1:8545
