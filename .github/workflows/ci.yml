@@ -13,20 +13,53 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  test:
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: .ci/run check
+      - run: make site
+
+  quick:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.13"]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: .ci/run quick
+
+  slow:
+    needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
       image: python:3.11-bookworm
       options: --init --privileged  # the lessees' sandbox needs namespaces
-    env:
-      RACKSTREAM_TEST_WITHOUT_RECORDINGS: "1"  # they are not in the repository
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0  # the tests of compatibility run earlier releases
+          fetch-depth: 0  # the compatibility tests run earlier releases
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/cache@v4
+        with:
+          path: |
+            .toolchain/model-servers
+            .toolchain/s3-server
+          key: servers-${{ hashFiles('.ci/install-*', '.ci/convert_models.py') }}
       - run: git config --system --add safe.directory '*'
-      - run: .ci/run
-      - run: make site
+      - run: .ci/run slow

@@ -369,7 +369,6 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
         drill.restore()
 
 
-@pytest.mark.skipif(not IS_WHOLE, reason="part of `make verify KIND=chaos`")
 def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_path):
     with Machine(tmp_path) as machine:
         machine.install("15b924b5")
@@ -388,3 +387,7 @@ def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_pat
         machine.until(lambda: not machine.problems(), "status without a problem", pause=5)
         with drill.settled():
             assert sum(drill.collections()) == drill.customer.charged_usd6
+
+
+# Only `make verify KIND=chaos` collects it.
+test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges.__test__ = IS_WHOLE

@@ -16,6 +16,7 @@ import pytest
 from rackstream.access.ssh_sandbox import gpu_devices
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from tests.support.ports import standing_ports
+from tests.support.required import require
 
 
 def run(*command, **options):
@@ -61,11 +62,11 @@ class Sandbox:
 
 @pytest.fixture
 def sandbox():
-    if not all(map(shutil.which, ("bwrap", "ssh", "/usr/sbin/sshd"))):
-        pytest.skip("needs bubblewrap and OpenSSH")
+    require(
+        all(map(shutil.which, ("bwrap", "ssh", "/usr/sbin/sshd"))), "needs bubblewrap and OpenSSH"
+    )
     probe = run("bwrap", "--unshare-all", "--ro-bind", "/", "/", "--proc", "/proc", "true")
-    if probe.returncode:
-        pytest.skip(f"this machine allows no sandboxes: {probe.stderr}")
+    require(probe.returncode == 0, f"this machine allows no sandboxes: {probe.stderr}")
     # Not in pytest's folder, which `nobody` cannot enter.
     with tempfile.TemporaryDirectory() as folder:
         Path(folder).chmod(0o755)

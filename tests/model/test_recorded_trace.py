@@ -3,7 +3,7 @@
 Uptime and utilisation are fractions of whole numbers: there is no tolerance anywhere. The side of
 pandas takes nothing from `rackstream.domain` but the form in which the two are compared.
 
-The file is named by RACKSTREAM_TRACE, or lies beside the repository.
+tests/README.md says where to get the file.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ IDLE_WATTS, PEAK_WATTS, MAX_WATTS = 100, 700, 700
 
 @pytest.fixture(scope="module")
 def file() -> Path:
-    return recorded("RACKSTREAM_TRACE", "gpu_duty_cycle.csv.gz")
+    return recorded("gpu_duty_cycle.csv.gz")
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ from tests.support.required import recorded
 
 
 def path_of(name):
-    return recorded("RACKSTREAM_GPU_REPORTS", "attestation") / name
+    return recorded("attestation") / name
 
 
 def listed(name):

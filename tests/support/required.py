@@ -5,20 +5,19 @@ from pathlib import Path
 
 import pytest
 
-DATA = Path(__file__).parents[3] / "shared" / "data"
-"""Recorded traces and NVIDIA's reports, beside the checkout."""
+DATA = Path(os.environ.get("RACKSTREAM_TEST_DATA") or Path(__file__).parents[3] / "shared" / "data")
+"""The folder of the public test data. tests/README.md lists its sources."""
 
 
 def require(is_there, reason):
-    """Skip the test without it. `.ci/run` sets a variable that fails the test instead."""
+    """Skip the test without it. `.ci/run` can set a variable that fails the test instead."""
     if not is_there:
         (pytest.fail if os.environ.get("RACKSTREAM_TEST_REQUIRE_ALL") else pytest.skip)(reason)
 
 
-def recorded(variable, name):
-    """The file or folder that the environment variable names, or else `name` in DATA."""
-    path = Path(os.environ.get(variable) or DATA / name)
-    if os.environ.get("RACKSTREAM_TEST_WITHOUT_RECORDINGS"):
-        pytest.skip("this machine has no recordings")
-    require(path.exists(), f"{path} does not exist: set {variable}")
-    return path
+def recorded(name):
+    """A path in the public test data. Without that folder, the test is skipped."""
+    if not DATA.is_dir():
+        pytest.skip(f'{DATA} does not exist: see "Public test data" in tests/README.md')
+    assert (DATA / name).exists(), f"{DATA} lacks {name}"
+    return DATA / name

@@ -156,7 +156,7 @@ def test_read_llm_trace__not_a_trace__is_refused(lines, row, rule):
 
 
 def test_read_llm_trace__recorded_file__equals_pandas():
-    file = recorded("RACKSTREAM_LLM_TRACE", "llm_requests_code.csv.gz")
+    file = recorded("llm_requests_code.csv.gz")
     frame = pd.read_csv(file, parse_dates=["TIMESTAMP"])
     trace = load_llm_trace(file)
     assert len(trace.requests) == len(frame)
