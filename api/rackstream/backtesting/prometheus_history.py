@@ -217,7 +217,15 @@ def _uuid_matcher(uuids: set[str]) -> str:
 
 def _with_outages(scrapes: GpuSamples, coverage: Coverage) -> GpuSamples:
     """Add a sample at the start of each outage, and repeat those that cover too long a time.
-    The energy counter of `scrapes` has one more value, for the end of the last one."""
+    The energy counter of `scrapes` has one more value, for the end of the last one.
+
+    For example, scrape 0 covers two intervals and is followed by an outage, and scrape 1 covers
+    one. Then `pieces` is [2, 1], `counts` is [3, 1], and the result has four samples:
+
+        scrape     0  0  0  1
+        piece      0  1  2  0
+        is_outage  -  -  x  -
+    """
     pieces = -(-coverage.cover_ms // MAX_SAMPLE_INTERVAL_MS)
     counts = pieces + coverage.is_last
     scrape = np.repeat(np.arange(len(counts)), counts)

@@ -50,7 +50,10 @@ class GpuLog:
         return [index for index in self.steps_back if self.at_ms[index] < self.at_ms[index - 1]]
 
     def put_in_order(self, identity: str) -> int:
-        """Sort the samples by time, drop duplicates, and return how many were dropped."""
+        """Sort the samples by time, drop duplicates, and return how many were dropped.
+
+        This also sets `overlap_row`, because an overlap is visible only before sorting.
+        """
         if not self.steps_back:
             return 0
         kept: list[int] = []
@@ -59,16 +62,19 @@ class GpuLog:
                 kept.append(index)
             elif self.busy_bps[kept[-1]] != self.busy_bps[index]:
                 raise self._contradiction(identity, kept[-1], index)
-        if restarts := self.restarts():
-            # Files that were only joined in the wrong order do not interleave.
-            switches = sum(later < earlier for earlier, later in pairwise(kept))
-            if switches > len(restarts) + 1:
-                self.overlap_row = self.rows[restarts[0]]
+        self.overlap_row = self._find_overlap(kept)
         repeated = len(self.at_ms) - len(kept)
         self.at_ms = array("q", map(self.at_ms.__getitem__, kept))
         self.busy_bps = array("H", map(self.busy_bps.__getitem__, kept))
         self.power_mw = array("i", map(self.power_mw.__getitem__, kept))
         return repeated
+
+    def _find_overlap(self, order: list[int]) -> int | None:
+        """Return the row at which a second series of samples begins, if the two interleave in time.
+        Files that were only joined in the wrong order do not. `order` has the indexes by time."""
+        restarts = self.restarts()
+        switches = sum(later < earlier for earlier, later in pairwise(order))
+        return self.rows[restarts[0]] if restarts and switches > len(restarts) + 1 else None
 
     def _contradiction(self, identity: str, first: int, second: int) -> TableRefused:
         remedy = "delete one of them, or save times with their seconds"

@@ -65,8 +65,13 @@ class LiveGpu:
         self._read_at_ms: int | None = None
         self._xid = 0
         self._is_faulty = False
-        # By whether the GPU is faulty. Older rules count some faults as uptime, so both matter.
-        self._busy = {False: _MovingMean(interval_ms), True: _MovingMean(interval_ms)}
+        # Older rules count some faults as uptime, so a faulty GPU's utilisation matters too.
+        self._busy_while_healthy = _MovingMean(interval_ms)
+        self._busy_while_faulty = _MovingMean(interval_ms)
+
+    @property
+    def _busy(self) -> _MovingMean:
+        return self._busy_while_faulty if self._is_faulty else self._busy_while_healthy
 
     @property
     def is_in_doubt(self) -> bool:
@@ -85,13 +90,13 @@ class LiveGpu:
             duration_ms = max(now_ms - self._read_at_ms, 0)
         self._xid = graver_xid(self._xid, xid)
         self._is_faulty = is_draining(xid)
-        self._busy[self._is_faulty].add(reading.busy_bps, duration_ms)
+        self._busy.add(reading.busy_bps, duration_ms)
         self._read_at_ms = now_ms
         self.missed_at_ms = None
         self.is_unavailable = False
 
     def take_sample(self, now_ms: int, *, is_billable: bool) -> Sample:
-        busy_bps = min(self._busy[self._is_faulty].mean_down(), BPS)
+        busy_bps = min(self._busy.mean_down(), BPS)
         sample = self._sample(now_ms, self._xid)._replace(
             busy_bps=busy_bps, billable_bps=busy_bps if is_billable else 0
         )

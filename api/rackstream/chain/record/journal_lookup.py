@@ -52,19 +52,25 @@ class _ReceiptSearch:
         missing = [entry for entry in missing if entry.nonce not in confirmed]
         if not missing:
             return []
-        sought = await self._fetch([*missing, *await self._find_by_nonce(missing)])
-        settled_nonce = await self._client.settled_nonce(self._account)
-        for pause in providers.LAG_PAUSES:
-            may_lag = any(e.nonce >= settled_nonce or e.nonce in self._refusals for e in sought)
-            if not may_lag:
-                break
-            await asyncio.sleep(pause)
-            sought = await self._fetch(sought)
+        other_hashes = await self._find_by_nonce(missing)
+        await self._fetch_from_lagging_node([*missing, *other_hashes])
         return [
             Unresolved(entry, self._refusals.get(entry.nonce))
             for entry in missing
             if entry.nonce not in self.receipts
         ]
+
+    async def _fetch_from_lagging_node(self, entries: Sequence[Entry]) -> None:
+        """Ask for receipts, and retry while the node may not have seen their blocks yet."""
+        pending = await self._fetch(entries)
+        settled_nonce = await self._client.settled_nonce(self._account)
+        for pause in providers.LAG_PAUSES:
+            nonces = {entry.nonce for entry in pending}
+            may_lag = any(nonce >= settled_nonce or nonce in self._refusals for nonce in nonces)
+            if not may_lag:
+                return
+            await asyncio.sleep(pause)
+            pending = await self._fetch(pending)
 
     async def _fetch(self, entries: Sequence[Entry]) -> list[Entry]:
         """Ask for each entry's receipt once. Return the entries whose nonce still has none."""

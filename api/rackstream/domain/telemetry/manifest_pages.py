@@ -105,22 +105,27 @@ def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
     """
     start = _START.match(manifest)
     if start and manifest.endswith(_END):
+        # Other valid JSON can begin and end alike, but break its lines elsewhere. The general
+        # parser below reads that, and reports any real error.
         with suppress(Malformed):
             cluster_id = ClusterId(int(start[1]))
-            at = start.end()
-            end = len(manifest) - len(_END)
-            pages = []
-            while at < end:
-                stop = manifest.find(b",\n", at, end)
-                stop = end if stop < 0 else stop
-                listed = parse_json(b"[%b]" % manifest[at:stop], "manifest")
-                pages.append(
-                    GpuTable.of(GpuSet.from_json({"clusterId": cluster_id, "gpus": listed}))
-                )
-                at = stop + 2
-            return cluster_id, GpuTable.merged(pages)
+            return cluster_id, GpuTable.merged(_parse_lines(manifest, start.end(), cluster_id))
     gpus = GpuSet.from_manifest(manifest)
     return gpus.cluster_id, GpuTable.of(gpus)
+
+
+def _parse_lines(manifest: bytes, position: int, cluster_id: ClusterId) -> list[GpuTable]:
+    """Parse each line from `position` on as one page."""
+    separator = b",\n"
+    end = len(manifest) - len(_END)
+    pages = []
+    while position < end:
+        found = manifest.find(separator, position, end)
+        line_end = end if found < 0 else found
+        listed = parse_json(b"[%b]" % manifest[position:line_end], "manifest")
+        pages.append(GpuTable.of(GpuSet.from_json({"clusterId": cluster_id, "gpus": listed})))
+        position = line_end + len(separator)
+    return pages
 
 
 @dataclass(frozen=True)
