@@ -36,6 +36,7 @@ from tests.support.reporting import (
     proposer,
     samples_of,
 )
+from tests.support.required import require
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -214,8 +215,7 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(world, 
         ["git", "archive", "--format=zip", BEFORE_LEASES, "api"],
         cwd=ROOT, capture_output=True, check=False,
     )  # fmt: skip
-    if archive.returncode:
-        pytest.skip("needs the repository's history")
+    require(archive.returncode == 0, "needs the repository's history")
     zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(world.folder / "older")
     older, away = world.reporters[OLDER], world.reporters[proposer(FIRST_EPOCH + 1)]
     older.set(PYTHONPATH=str(world.folder / "older" / "api"), RACKSTREAM_ORACLE_SWITCH_OVERS=None)

@@ -1,7 +1,6 @@
 """NVIDIA's reports of real chips, from the test data of nvtrust and attestation-sdk (Apache-2.0).
 
-They are not part of the project. They are read from the folder
-RACKSTREAM_GPU_REPORTS, or beside the checkout.
+They are not part of the project. tests/README.md says where to get them.
 """
 
 import json

@@ -97,11 +97,10 @@ def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(node, tmp_pa
     page = (ROOT / "docs" / "raise.md").read_text()
     toml = re.search(r"```toml\n(.*?)```", page, re.DOTALL)
     assert toml is not None
-    # The page's dates are those of its first readers.
     text, today = toml[1], datetime.now(UTC)
     for field, days in (("closesAt", 59), ("deliverBy", 240)):
         day = today + timedelta(days=days)
-        text, count = re.subn(rf'{field} = "[\d-]+"', f'{field} = "{day:%Y-%m-%d}"', text)
+        text, count = re.subn(rf'{field} = "YYYY-MM-DD"', f'{field} = "{day:%Y-%m-%d}"', text)
         assert count == 1
     (tmp_path / "cluster.toml").write_text(text)
     (tmp_path / "prospectus.pdf").write_bytes(b"the prospectus")

@@ -43,7 +43,7 @@ async def show_sales(run: Run, cluster_id: int, days: int, gateways: Sequence[st
     from rackstream.features.sales.schemas import sales_answer
     from rackstream.features.sales.tables import sales_tables
 
-    urls = [*gateways, *own_gateways.running(run.platform, cluster_id)]
+    urls = [*gateways, *own_gateways.running(run.platform)]
     reader = SalesReader(run.platform, directory_of(run.platform, run.connection), urls)
     found = await reader.read(await newest_block(run.platform), cluster_id, days)
     run.show(sales_answer(found), *sales_tables(found))

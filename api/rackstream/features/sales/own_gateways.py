@@ -13,18 +13,18 @@ from rackstream.kit.local_node import has_shortcuts
 from rackstream.kit.processes import is_answering
 
 
-def remember(platform: Platform, cluster_id: int, url: str) -> None:
+def remember(platform: Platform, url: str) -> None:
     """Note the URL of the gateway of `rackstream serve`, for this user's commands."""
-    path = _path(platform, cluster_id)
+    path = _path(platform)
     path.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(path, url.encode())
 
 
-def running(platform: Platform, cluster_id: int) -> list[str]:
+def running(platform: Platform) -> list[str]:
     """List the URLs of the gateways of `serve` and `local` that answer now."""
     urls = []
     with suppress(OSError):
-        urls.append(_path(platform, cluster_id).read_text())
+        urls.append(_path(platform).read_text())
     # A record that came from a URL has no folder.
     with suppress(ConfigurationError):
         local = local_urls.load(platform.own_directory()) if has_shortcuts(platform) else None
@@ -33,6 +33,6 @@ def running(platform: Platform, cluster_id: int) -> list[str]:
     return [url for url in urls if is_answering(f"{url}/livez")]
 
 
-def _path(platform: Platform, cluster_id: int) -> Path:
+def _path(platform: Platform) -> Path:
     announcements = directory.path_of(platform.chain_id, platform.oracle.address)
-    return announcements.with_suffix(f".{cluster_id}.gateway")
+    return announcements.with_suffix(".gateway")
