@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from rackstream.dev.local_platform.client import LocalPlatform
     from rackstream.dev.local_platform.starting import local
     from rackstream.errors import RackstreamError
-    from rackstream.library.cluster_creation import OtherPartyNeeded
     from rackstream.library.connecting import connect, deploy
+    from rackstream.library.creation.direct import OtherPartyNeeded
     from rackstream.library.orders import NewTerms, Order, Outcome
     from rackstream.library.platform_client import PlatformClient
     from rackstream.library.solidity import solidity_remappings
@@ -42,7 +42,7 @@ _MODULES = {
     "LocalPlatform": "dev.local_platform.client",
     "NewTerms": "library.orders",
     "Order": "library.orders",
-    "OtherPartyNeeded": "library.cluster_creation",
+    "OtherPartyNeeded": "library.creation.direct",
     "OutOfDate": "chain.plan",
     "Outcome": "library.orders",
     "PlatformClient": "library.platform_client",

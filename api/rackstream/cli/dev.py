@@ -32,8 +32,8 @@ async def simulate(
     run: Run, /, cluster_id: int, days: int | None, plot: Path | None, **daily: str | None
 ) -> None:
     """Run days of a cluster on `rackstream local`: report each hour, and pay out each day."""
-    from rackstream.library import simulation
-    from rackstream.library.simulation_input import DailyValues, count_days
+    from rackstream.library.simulating import run as simulation
+    from rackstream.library.simulating.daily_values import DailyValues, count_days
 
     given = {cluster_id: DailyValues(daily)}
     (result,) = await simulation.simulate(run.platform, given, count_days(days, ()), run.warn)

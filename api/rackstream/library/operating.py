@@ -17,9 +17,10 @@ from rackstream.features.shortcuts.accounts import find_minter
 from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.library import cluster_creation, financed_creation, values
-from rackstream.library.cluster_draft import MAX_HOLDERS, MAX_NUMBERED_GPUS, ClusterDraft
-from rackstream.library.deal_input import deal_terms, forecast_section
+from rackstream.library import values
+from rackstream.library.creation import direct, financed
+from rackstream.library.creation.deal_input import deal_terms, forecast_section
+from rackstream.library.creation.draft import MAX_HOLDERS, MAX_NUMBERED_GPUS, ClusterDraft
 from rackstream.library.orders import Order
 from rackstream.library.runner import Runner
 from rackstream.library.values import (
@@ -104,7 +105,7 @@ class OperatingVerbs:
             forecast=optional(forecast_section, "forecast", forecast),
         )
         return self._runner.order(
-            financed_creation.create if deal else cluster_creation.create,
+            financed.create if deal else direct.create,
             draft,
             issuer=optional(values.address, "issuer", issuer),
             operator=optional(values.address, "operator", operator),

@@ -22,14 +22,14 @@ from rackstream.library import values
 from rackstream.library.calls import log
 from rackstream.library.runner import Runner
 from rackstream.library.sale_result import SoldCluster
-from rackstream.library.simulation import simulate
-from rackstream.library.simulation_input import (
+from rackstream.library.simulating.daily_values import (
     Daily,
     DailyValues,
     count_days,
     is_by_cluster,
     is_list,
 )
+from rackstream.library.simulating.run import simulate
 from rackstream.library.values import AccountName, Amount, ClusterName, Count, keywords
 
 _OTHER_IS_DOWN: Final = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from pandas import Series, date_range
 
-from rackstream.library.simulation_input import is_by_cluster
+from rackstream.library.simulating.daily_values import is_by_cluster
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
 from rackstream.kit.local_node import give_gas, has_shortcuts
-from rackstream.library.cluster_draft import ClusterDraft
+from rackstream.library.creation.draft import ClusterDraft
 from rackstream.types import Address, ClusterId
 
 _NO_REPORTER = (

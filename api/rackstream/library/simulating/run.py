@@ -43,8 +43,8 @@ from rackstream.features.shortcuts.hours import (
 from rackstream.formatting import UNIT, counted, dollars
 from rackstream.kit.local_node import is_fork, require_shortcuts
 from rackstream.library.days import sums_of
-from rackstream.library.simulation_debt import DebtWatch
-from rackstream.library.simulation_input import DailyValues
+from rackstream.library.simulating.daily_values import DailyValues
+from rackstream.library.simulating.debt import DebtWatch
 from rackstream.library.simulation_result import SimulatedDay, Simulation
 from rackstream.types import EPOCH_SECONDS, Epoch
 

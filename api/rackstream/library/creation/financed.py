@@ -21,8 +21,8 @@ from rackstream.formatting import counted, percent, price
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.library.cluster_creation import id_for
-from rackstream.library.cluster_draft import ClusterDraft
+from rackstream.library.creation.direct import id_for
+from rackstream.library.creation.draft import ClusterDraft
 from rackstream.library.orders import VALID_SECONDS
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
 
