@@ -16,6 +16,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from rackstream.concurrency import cancel
+from rackstream.hosting.watchdog import kill_when_frozen
 from rackstream.kit.processes import (
     MAX_DEATHS,
     PortTaken,
@@ -239,3 +241,26 @@ def test_start__interrupted_while_starting_and_stopping__the_service_is_stopped(
     with pytest.raises(KeyboardInterrupt), stopped_by_signals(), Supervisor(print) as supervisor:
         supervisor.start(server)
     assert not server.is_running
+
+
+async def test_kill_when_frozen__errors_and_then_silence__restarts_only_after_silence(tmp_path):
+    (port,) = free_ports(1)
+    code = (
+        "from http.server import *\n"
+        f"HTTPServer(('127.0.0.1', {port}), BaseHTTPRequestHandler).serve_forever()"
+    )
+    worker = program(tmp_path, code, is_ready=lambda: is_listening(port))
+    said = []
+    with Supervisor(said.append) as supervisor:
+        supervisor.start(worker)
+        watching = asyncio.create_task(
+            kill_when_frozen(worker, f"http://127.0.0.1:{port}", said.append, seconds=3)
+        )
+        await asyncio.to_thread(until, lambda: worker.log.read_text().count("GET /livez") > 12)
+        assert said == []
+
+        os.kill(worker.pid, signal.SIGSTOP)
+        await asyncio.to_thread(until, lambda: supervisor.restarts == {"worker": 1}, 300)
+        await cancel(watching)
+
+    assert said[0].startswith("worker has not answered for")

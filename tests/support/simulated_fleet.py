@@ -14,6 +14,7 @@ from typing import Any, Literal
 
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.gateway.inference.cache_salts import CacheSalts
+from rackstream.gateway.inference.image_check import ImageCheck
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.paid_request import PaidInference, WholeAnswer
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
@@ -74,7 +75,8 @@ def skip_time(seconds: float) -> None:
 
 @dataclass(eq=False)
 class Server:
-    """A chat model's server, like vLLM if `is_known`. It writes one token a second.
+    """A chat model's server, like vLLM if `is_known`. It writes one token a second. Requests
+    without streaming wait for one of its slots.
 
     `asked` has the customers' requests. `refusal` can answer one of them with a status and a text.
     """
@@ -82,13 +84,18 @@ class Server:
     slots: int = 4
     cluster_id: ClusterId = FIRST
     is_known: bool = True
+    has_counters: bool = False
     model: str = "own"
     refusal: Callable[[dict[str, Any]], tuple[int, str] | None] = lambda _: None
     condition: Condition = "working"
     changed_at: float = 0.0
+    written_tokens: int = 0
     asked: list[dict[str, Any]] = field(default_factory=list)
     longest_fed_seconds: float = 0.0
     """The longest time from a failure to a customer's request."""
+
+    def __post_init__(self) -> None:
+        self._engine = asyncio.Semaphore(self.slots)
 
     def become(self, condition: Condition) -> None:
         self.condition = condition
@@ -99,8 +106,13 @@ class Server:
         while self.condition != "killed" and (seconds > 0 or self.condition in halts):
             await asyncio.sleep(1)
             seconds -= 1
+            self.written_tokens += self.condition not in halts
         if self.condition == "killed":
             raise ServerDisconnected
+
+    async def _write(self, tokens: int) -> None:
+        async with self._engine:
+            await self.wait(tokens, needs_engine=True)
 
     async def respond(self, path: str, question: dict[str, Any]) -> _Response:
         if "seed" in question:
@@ -115,16 +127,23 @@ class Server:
         if path == "/v1/models":
             card = {"id": self.model, "max_model_len": 10_000 if self.is_known else None}
             return _Response(self, 200, [json.dumps({"data": [card]})])
+        if path == "/metrics" and self.has_counters:
+            counter = f'vllm:generation_tokens_total{{engine="0"}} {self.written_tokens:e}'
+            return _Response(self, 200, [f"# Tokens\n{counter}\n"])
+        if path == "/tokenize":
+            return _Response(
+                self, 200, [json.dumps({"count": len(str(question["messages"])) // 4})]
+            )
         if path != Endpoint.CHAT or question["model"] != self.model:
             return _Response(self, 404, ["{}"])
         if refusal := self.refusal(question):
             return _Response(self, refusal[0], [refusal[1]])
-        tokens = question["max_tokens"]
+        tokens = question.get("max_tokens", 5)
         if question.get("stream"):
             event = json.dumps({"choices": [{"index": 0, "delta": {"content": "word"}}]})
             events = [f"data: {data}\n\n" for data in [event] * tokens + ["[DONE]"]]
             return _Response(self, 200, events, is_stream=True)
-        await self.wait(tokens, needs_engine=True)
+        await self._write(tokens)
         answer = {"choices": [{"index": 0, "message": {"content": "word" * tokens}}]}
         usage = {"prompt_tokens": 1, "completion_tokens": tokens}
         return _Response(self, 200, [json.dumps(answer | {"usage": usage})])
@@ -222,6 +241,7 @@ class SimulatedGateway:
             clock=ManualClock(1_000),
             gateway=OPERATOR.address,
             metrics=Metrics(),
+            image_check=ImageCheck(network),
             default_max_tokens=None,
         )
         self._loops = [asyncio.create_task(part.run()) for part in (info, self.monitor)]
@@ -239,11 +259,14 @@ class SimulatedGateway:
         """Send a request. The task returns what the customer received."""
         messages = [{"role": "user", "content": "Hello"}]
         body = {"model": "m", "messages": messages, "max_tokens": 1, "seed": 1} | fields
-        request = InferenceRequest.parse(endpoint, json.dumps(body).encode())
-        return asyncio.create_task(self._serve(request, payment or Payment()))
+        request = InferenceRequest.parse(
+            endpoint, json.dumps(body).encode(), self.serving.reads_images
+        )
+        return asyncio.create_task(self.serve(request, payment or Payment()))
 
-    async def _serve(self, request: InferenceRequest, payment: Any) -> bytes:
+    async def serve(self, request: InferenceRequest, payment: Any) -> bytes:
         choices = self.serving.choices(request, ())
+        request = await self.serving.prepared(request, choices)
         # Checking the payment lets other requests overtake this one.
         await asyncio.sleep(0)
         answer = await self.serving.serve(request, choices, payment, asyncio.Event().wait)

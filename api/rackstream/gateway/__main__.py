@@ -97,7 +97,12 @@ def _serve(settings: GatewaySettings) -> int:
             clock=clock_of(settings),
         )
         _collect_garbage_less()
-        app = create_app(gateway, settings.unpaid_per_second, settings.cors_origins)
+        app = create_app(
+            gateway,
+            settings.unpaid_per_second,
+            settings.cors_origins,
+            body_budget_mib=settings.body_budget_mib,
+        )
         return serve(app, socket, gateway.run, patience_seconds=settings.patience_s)
 
 

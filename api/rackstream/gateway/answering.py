@@ -140,7 +140,7 @@ async def _serve(
 ) -> Response:
     """Take payment and serve the request. Release its idempotency claim when the answer ends."""
     choices = gateway.serving.choices(inference_request, regions_of(request.headers))
-    inference_request = await gateway.serving.count_input(inference_request, choices)
+    inference_request = await gateway.serving.prepared(inference_request, choices)
     costs = gateway.serving.costs(inference_request, choices)
     try:
         payment = await _payment(

@@ -36,6 +36,7 @@ from rackstream.service.web.application import make_app
 from rackstream.service.web.direct_routes import post_directly
 from rackstream.service.web.rate_limit import Allowance, RateLimit
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
+from rackstream.settings.gateway import DEFAULT_BODY_BUDGET_MIB
 
 _DESCRIPTION: Final = """
 Inference with OpenAI's and Anthropic's protocols.
@@ -77,7 +78,11 @@ _EXPOSED_HEADERS: Final = (
 
 
 def create_app(
-    gateway: Gateway, unpaid_per_second: int, cors_origins: Sequence[str] = ()
+    gateway: Gateway,
+    unpaid_per_second: int,
+    cors_origins: Sequence[str] = (),
+    *,
+    body_budget_mib: int = DEFAULT_BODY_BUDGET_MIB,
 ) -> FastAPI:
     """Create the web application. `unpaid_per_second` limits each client IP's unpaid requests; 0
     means no limit. Browsers may call the gateway from pages at `cors_origins`."""
@@ -108,7 +113,7 @@ def create_app(
         )
     if gateway.membership is not None:
         app.add_middleware(Forwarding, membership=gateway.membership)
-    app.add_middleware(BodyBudget)
+    app.add_middleware(BodyBudget, max_bytes=body_budget_mib * 1024**2)
     if cors_origins:
         # Added last, so that the rate limiter's responses get CORS headers and preflight requests
         # bypass it. Clients of OpenAI and x402 add many request headers. Allowing all of them is

@@ -10,8 +10,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from rackstream.errors import Busy
 from rackstream.service.web.rate_limit import client_ip
 
-MAX_TOTAL_BYTES: Final = 1024**3
-
 _SMALL_BYTES: Final = 1024**2
 
 
@@ -22,7 +20,7 @@ class BodyBudget:
     A client IP may hold only as many bytes as remain free, so it cannot crowd out other clients.
     """
 
-    def __init__(self, app: ASGIApp, max_bytes: int = MAX_TOTAL_BYTES) -> None:
+    def __init__(self, app: ASGIApp, max_bytes: int) -> None:
         self._app = app
         self._max_bytes = max_bytes
         self._bytes = 0

@@ -41,6 +41,7 @@ from rackstream.gateway.inference.cluster_monitor import (
 )
 from rackstream.gateway.inference.fleet import Fleet
 from rackstream.gateway.inference.fleet_watcher import FleetWatcher
+from rackstream.gateway.inference.image_check import ImageCheck
 from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.paid_request import PaidInference
@@ -217,6 +218,7 @@ class Gateway:
             gateway=self.address,
             metrics=self.metrics,
             model_info=self.model_info,
+            image_check=ImageCheck(self._upstreams),
             default_max_tokens=self._settings.fixed_max_tokens,
         )
 

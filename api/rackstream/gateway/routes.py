@@ -20,7 +20,7 @@ from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.gateway import Gateway
 from rackstream.gateway.inference.discovery import example_request
 from rackstream.gateway.inference.fleet import ServedModel
-from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint
+from rackstream.gateway.inference.request import MAX_BODY_BYTES, OTHER_RERANK_PATHS, Endpoint
 from rackstream.gateway.inference.upstream import ServerState
 from rackstream.gateway.vouchers.ledger import Channel
 from rackstream.service.metrics import CONTENT_TYPE
@@ -134,7 +134,8 @@ async def post_embeddings(request: Request) -> Response:
 
 @inference.post(Endpoint.RERANK, summary="Rerank documents", **_paid(Endpoint.RERANK))
 async def post_rerank(request: Request) -> Response:
-    """Scores `documents` by their relevance to `query`, as vLLM and llama.cpp do."""
+    """Scores `documents` by their relevance to `query`, as vLLM and llama.cpp do. `/rerank` and
+    `/v2/rerank` are the same endpoint."""
     return await answer(request, gateway_of(request), Endpoint.RERANK)
 
 
@@ -145,6 +146,7 @@ PAID_ENDPOINTS: Final[Endpoints] = {
     Endpoint.COMPLETIONS: post_completions,
     Endpoint.EMBEDDINGS: post_embeddings,
     Endpoint.RERANK: post_rerank,
+    **dict.fromkeys(OTHER_RERANK_PATHS, post_rerank),
 }
 
 _UNSOLD: Final = {
@@ -269,6 +271,7 @@ def _served_json(gateway: Gateway, served: ServedModel, load_bps: int) -> dict[s
         "outputPrice": price.output,
         "cachedInputPrice": served.quote.cached_input,
         "templateTokens": served.template_tokens,
+        "imageTokens": served.image_tokens,
         "isLive": health is not None and health.is_live,
         "region": None if health is None else health.region,
         "isHealthy": served.problem is None and served.upstream.state is ServerState.UP,

@@ -23,7 +23,12 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, InvalidInput, Malformed
 from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.payments.fleet_file import parse_images, parse_slots, server_url
+from rackstream.features.payments.fleet_file import (
+    parse_image_tokens,
+    parse_images,
+    parse_slots,
+    server_url,
+)
 from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
@@ -80,6 +85,7 @@ _SALE_KEYS: Final = {
     "url",
     "models",
     "images",
+    "imageTokens",
     "input",
     "output",
     "cachedInput",
@@ -117,6 +123,7 @@ class Sale:
     cached_input: int | None
     slots: int | None
     reads_images: bool | None = None
+    image_tokens: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -353,6 +360,7 @@ def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | Non
     cached = check(_cached_price, table.get("cachedInput"), price)
     slots = check(parse_slots, table.get("slots"))
     reads_images = check(parse_images, table.get("images"))
+    image_tokens = check(parse_image_tokens, table.get("imageTokens"))
     if not (url and models and price):
         return None
     return Sale(
@@ -364,6 +372,7 @@ def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | Non
         cached_input=cached,
         slots=slots,
         reads_images=reads_images,
+        image_tokens=image_tokens,
     )
 
 

@@ -136,6 +136,9 @@ def _upstreams(
         if sale.reads_images is not None:
             stated = upstreams.get(sale.url, {}).get("images", {})
             entry["images"] = stated | dict.fromkeys(server.models, sale.reads_images)
+        if sale.image_tokens:
+            stated_tokens = upstreams.get(sale.url, {}).get("imageTokens", 0)
+            entry["imageTokens"] = max(stated_tokens, sale.image_tokens)
         if earlier := upstreams.get(sale.url):
             # Several sales name this server, so merge their entries.
             sizes = (part.get("templateTokens", 0) for part in (earlier, entry))

@@ -14,7 +14,7 @@ _API: Final = "/v1/* /docs /docs/* /openapi.json"
 _PUBLIC: Final = {
     # Peers read each other's versions of the rules from /readyz.
     "reporter": f"path {_API} /readyz",
-    "gateway": f"path {_API} /supported /verify /settle",
+    "gateway": f"path {_API} /rerank /v2/rerank /supported /verify /settle",
     "web": "not path /livez /readyz /metrics",
 }
 """Caddy's matcher for the public routes of each service."""

@@ -1,9 +1,9 @@
 """`rackstream serve`: runs and supervises the services in `rackstream.toml`.
 
 Each service runs as its own `rackstream NAME` process, and gets the file's settings as environment
-variables. The services share one PostgreSQL server. `serve` restarts dead services, refills their
-gas, and rotates their logs and keys when due. It prints a line when a service's status changes,
-and sends the messages of `[notify]`.
+variables. The services share one PostgreSQL server. `serve` restarts dead and frozen services,
+refills their gas, and rotates their logs and keys when due. It prints a line when a service's
+status changes, and sends the messages of `[notify]`.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from rackstream.hosting.checks.chain import check_chain
 from rackstream.hosting.checks.machine import check_machine
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
+from rackstream.hosting.watchdog import kill_when_frozen
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.processes import (
     ProcessFailure,
@@ -275,6 +276,13 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
                 await asyncio.wait_for(has_changed.wait(), seconds)
 
     watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
+    urls = programs.urls_of(config)
+    watching += [
+        kill_when_frozen(program, urls[program.name], say)
+        for supervisor in supervisors
+        for program in supervisor.programs
+        if program.name in urls
+    ]
     if alarms:
         watching += [alarms.watch(platform), alarms.deliver()]
     tasks = [asyncio.ensure_future(loop) for loop in watching]

@@ -228,6 +228,11 @@ class Program:
         if self._process is not None and self.is_alive():
             self._process.terminate()
 
+    def kill(self) -> None:
+        """Send SIGKILL to the process. Its supervisor then restarts it."""
+        if process := self._process:
+            process.kill()
+
     def stop(self) -> None:
         if self._process is None:
             return
@@ -242,7 +247,9 @@ class Program:
 
     @property
     def pid(self) -> int | None:
-        return self._process.pid if self._process is not None and self.is_alive() else None
+        # The supervisor's thread may replace the process meanwhile.
+        process = self._process
+        return process.pid if process is not None and process.poll() is None else None
 
     def log_tail(self) -> str:
         """Return the last lines of the process's log, followed by the log's path."""
@@ -303,6 +310,10 @@ class Supervisor:
         for program in programs:
             program.stop()
 
+    @property
+    def programs(self) -> list[Program]:
+        return [service for service in self._services if isinstance(service, Program)]
+
     def check(self) -> None:
         """Raise the failure of a service that could not be kept running."""
         if self.failure is not None:
@@ -345,7 +356,7 @@ class Supervisor:
         self._closing.set()
         if self._watcher.is_alive():
             self._watcher.join()
-        self.release([service for service in self._services if isinstance(service, Program)])
+        self.release(self.programs)
         with self._lock:
             services = list(reversed(self._services))
             self._services = []

@@ -13,6 +13,8 @@ from rackstream.errors import Malformed
 from rackstream.settings.common import BookkeepingSettings, Origins, comma_separated, variables
 from rackstream.types import Address
 
+DEFAULT_BODY_BUDGET_MIB: Final = 1_024
+
 _ETHER_CHAINS: Final = frozenset({1, 10, 8_453, 42_161})
 """The chain ids of Ethereum, Optimism, Base and Arbitrum, where gas costs real ether."""
 
@@ -105,7 +107,7 @@ class GatewaySettings(BookkeepingSettings):
 
     first_byte_s: float = Field(120.0, gt=0, le=3_600)
     """Timeout for the first byte of a model server's answer, in seconds. The timeout does not apply
-    while the server is sending output for other requests."""
+    while the server is sending output for other requests, or its token counters rise."""
 
     idle_s: float = Field(60.0, gt=0, le=3_600)
     """Timeout between two parts of a model server's answer, in seconds."""
@@ -120,6 +122,11 @@ class GatewaySettings(BookkeepingSettings):
 
     queue_s: float = Field(300.0, gt=0, le=540)
     """The maximum time that a request waits in the queue for a model server, in seconds."""
+
+    body_budget_mib: int = Field(DEFAULT_BODY_BUDGET_MIB, ge=128, le=1_048_576)
+    """The total size of the requests that one process holds at once, in MiB. Further requests get
+    status 503. The process needs several times as much memory: see "Memory" in the gateway's
+    guide."""
 
     patience_s: float = Field(30.0, gt=0, le=600)
     """Timeout for customers to send a request or read an answer, in seconds."""

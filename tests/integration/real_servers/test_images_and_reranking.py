@@ -120,6 +120,33 @@ def test_image__text_model__is_refused_free_or_named(sale):
     assert answer.headers["Rackstream-Ignored-Content"] == "image_url"
 
 
+@pytest.mark.parametrize(
+    "data", [encoded(Image.new("RGB", (64, 64)), "WEBP"), GREEN[:60]], ids=["WebP", "cut PNG"]
+)
+def test_image__the_server_cannot_read_it__the_conversation_goes_on(sale, data):
+    refused = sale.post(CHAT, model=VISION, messages=shown(CHAT, data), **SHORT)
+    assert refused.status_code == 400
+    assert "PNG or JPEG" in refused.json()["error"]["message"]
+    history = [*shown(CHAT, data), {"role": "assistant", "content": "Black."}, *shown(CHAT)]
+    answer = sale.post(CHAT, model=VISION, messages=history, **SHORT)
+    assert (answer.status_code, answer.headers["Rackstream-Ignored-Content"]) == (200, "image_url")
+
+
+def test_image__counted_in_advance__is_near_the_server_s_count(sale):
+    billed, _ = tokens(sale.direct(CHAT, VISION, messages=shown(CHAT), **SHORT)["usage"])
+    counted = sale.post(
+        "/v1/messages/count_tokens", model=VISION, messages=shown(Endpoint.MESSAGES)
+    )
+    assert billed / 2 <= counted.json()["input_tokens"] <= 2 * billed
+
+
+@pytest.mark.parametrize("path", ["/rerank", "/v2/rerank"])
+def test_rerank__other_paths__are_sold_too(sale, path):
+    answer = sale.post(path, model="llama-rerank", instruction="Find racks.", **RANKING)
+    assert answer.json()["results"][0]["index"] == 1
+    assert answer.headers["Rackstream-Ignored-Fields"] == "instruction"
+
+
 def test_chat__the_server_s_own_fields__are_applied_or_named(sale):
     penalty = {"repeat_penalty": 5, "repeat_last_n": 0}
     answer = same_as_direct(sale, "llama-smol", messages=QUESTION, user="ann", **penalty)

@@ -69,7 +69,7 @@ class Restarted:
     def choices(self, *_: object) -> list[Any]:
         return []
 
-    async def count_input(self, request: InferenceRequest, _: list[Any]) -> InferenceRequest:
+    async def prepared(self, request: InferenceRequest, _: list[Any]) -> InferenceRequest:
         return request
 
     def costs(self, *_: object) -> dict[ClusterId, Cost]:

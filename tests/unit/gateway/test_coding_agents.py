@@ -10,7 +10,7 @@ from openai.types.responses import Response
 
 from rackstream.errors import InvalidInput
 from rackstream.gateway.inference.answers import Usage, request_error
-from rackstream.gateway.inference.paid_request import PaidInference
+from rackstream.gateway.inference.input_count import with_counted_input
 from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint, InferenceRequest
 from rackstream.gateway.inference.upstream import UpstreamAnswered
 from tests.support.model_servers import DIALECTS, Refusal
@@ -235,14 +235,16 @@ async def test_count_input__chat_fits_no_server__is_refused_before_it_waits():
         return 90
 
     def choices(*contexts):
-        return [SimpleNamespace(served=SimpleNamespace(template_tokens=0, n=n)) for n in contexts]
+        return [
+            SimpleNamespace(served=SimpleNamespace(added_tokens=lambda _: 0, n=n)) for n in contexts
+        ]
 
     info = SimpleNamespace(context_tokens=lambda served: served.n, count_input=count)
-    serving, request = SimpleNamespace(model_info=info), parsed(CHAT, [said("user", "a" * 200)])
+    request = parsed(CHAT, [said("user", "a" * 200)])
     for fitting in (choices(50, 100), choices(50, None)):
-        assert (await PaidInference.count_input(serving, request, fitting)).counted_input == 90
+        assert (await with_counted_input(info, request, fitting)).counted_input == 90
     with pytest.raises(UpstreamAnswered, match="prompt is too long: 90 tokens > 80 maximum"):
-        await PaidInference.count_input(serving, request, choices(50, 80))
+        await with_counted_input(info, request, choices(50, 80))
 
 
 # Anthropic's usage

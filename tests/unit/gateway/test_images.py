@@ -7,12 +7,14 @@ from dataclasses import replace
 import pytest
 from PIL import Image
 
+from rackstream.domain.payments.prices import Price
 from rackstream.errors import InvalidInput, Oversized
 from rackstream.features.payments.model_servers import Report, Software
 from rackstream.gateway.inference.content.images import parse_image
 from rackstream.gateway.inference.request import MAX_TEXT_BYTES, Endpoint, InferenceRequest
+from rackstream.gateway.inference.upstream import UpstreamAnswered
 from tests.support.images import encoded, image_part
-from tests.support.simulated_fleet import Server, SimulatedGateway, simulated
+from tests.support.simulated_fleet import Payment, Server, SimulatedGateway, simulated
 from tests.unit.gateway.test_coding_agents import (
     CHAT,
     HELLO,
@@ -22,7 +24,7 @@ from tests.unit.gateway.test_coding_agents import (
     said,
     tool_turn,
 )
-from tests.unit.gateway.test_fleet import fleet
+from tests.unit.gateway.test_fleet import fleet, served_model
 
 GREEN = encoded()
 each_api = pytest.mark.parametrize("endpoint", [CHAT, RESPONSES, MESSAGES])
@@ -147,3 +149,77 @@ async def test_choices__markdown_image__is_refused_only_where_it_would_be_fetche
     gateway.serving.model_info._remember(choice.served, Report(Software.TGI, 99, reads_images=True))
     with pytest.raises(InvalidInput, match="would fetch"):
         gateway.serving.choices(request, ())
+
+
+async def vision_gateway(server, **declared):
+    gateway = await SimulatedGateway.start(server)
+    (served,) = gateway.fleet.models["m"]
+    gateway.fleet.adopt(fleet(replace(served, reads_images=True, **declared)))
+    return gateway
+
+
+def icons(count, text="Describe them."):
+    return [said("user", [*[image_part(CHAT, GREEN)] * count, {"type": "text", "text": text}])]
+
+
+@simulated
+async def test_serve__the_allowance_fills_the_context__the_paid_length_is_sent():
+    server = Server(refusal=lambda asked: (400, "enough") if "seed" in asked else None)
+    price = Price(10**6, 10**6)
+    gateway = await vision_gateway(server, signed=served_model("", floor=price).signed)
+    payment = Payment(held_usd6=price.charge_up_usd6(10_000, 5_000))
+
+    with pytest.raises(UpstreamAnswered, match="enough"):
+        await gateway.ask(payment, messages=icons(8), max_tokens=None)
+
+    assert [asked["max_tokens"] for asked in server.asked] == [5_000]
+
+
+@pytest.mark.parametrize("stream", [False, True])
+@simulated
+async def test_serve__limit_does_not_fit_beside_the_images__the_context_ends_the_answer(stream):
+    too_long = (400, "exceeds the model's maximum context length")
+    server = Server(refusal=lambda asked: too_long if asked.get("max_tokens", 0) > 9_700 else None)
+    gateway = await vision_gateway(server)
+
+    assert b"word" in await gateway.ask(messages=icons(1), max_tokens=9_900, stream=stream)
+    assert [asked.get("max_tokens") for asked in server.asked] == [9_900, None]
+
+    server.refusal = lambda _: too_long
+    with pytest.raises(UpstreamAnswered, match="prompt is too long"):
+        await gateway.ask(messages=icons(1), stream=stream)
+
+
+@pytest.mark.parametrize("image_tokens", [4_096, 6_000])
+@simulated
+async def test_prepared__long_text_and_an_icon__only_the_payment_has_the_allowance(image_tokens):
+    serving = (await vision_gateway(Server(), image_tokens=image_tokens)).serving
+    text_tokens = await serving.estimate_input(parsed(CHAT, icons(0, "a" * 12_000)), ())
+    request = parsed(CHAT, icons(1, "a" * 12_000))
+
+    prepared = await serving.prepared(request, serving.choices(request, ()))
+
+    assert prepared.max_input == text_tokens + image_tokens + 2
+    assert await serving.estimate_input(request, ()) == text_tokens + 2 + 16
+
+
+@each_api
+@pytest.mark.parametrize("status", [400, 500])
+@simulated
+async def test_serve__server_cannot_read_an_image__is_a_note_unless_current(endpoint, status):
+    refusal = (status, '{"error": {"message": "Failed to load image"}}')
+    server = Server(refusal=lambda asked: refusal if "image/webp" in str(asked) else None)
+    gateway = await vision_gateway(server)
+    webp = image_part(endpoint, encoded(Image.new("RGB", (64, 64)), "WEBP"))
+    readable = [said("user", [image_part(endpoint, GREEN)]), HELLO]
+
+    for history in earlier(endpoint, webp):
+        request = parsed(endpoint, readable + history)
+        assert b"word" in await gateway.serve(request, Payment())
+        assert request.ignored_content == [webp["type"]]
+        assert GREEN in sent(request)
+    for history in current(webp):
+        payment = Payment()
+        with pytest.raises(InvalidInput, match=r"image/webp.*PNG or JPEG"):
+            await gateway.serve(parsed(endpoint, readable + history), payment)
+        assert (payment.charges, payment.held_usd6) == ([], 0)

@@ -1,12 +1,15 @@
 """Models vanish, fail and return, while their servers answer."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from rackstream.errors import RackstreamError
 from rackstream.features.payments.model_servers import NOT_FOR_SALE, Kind, probe_images, probe_kind
 from tests.support.simulated_fleet import Server, SimulatedGateway, simulated
+from tests.unit.gateway.test_fleet import fleet, served_model
+from tests.unit.gateway.test_server_monitor import keep_busy
 
 ERROR = '{"error": {"message": "no"}}'
 
@@ -56,6 +59,22 @@ async def test_watch__one_customer_s_requests_fail__the_model_stays(status, prob
             await gateway.ask()
         await asyncio.sleep(0.5)
         assert gateway.fleet.healthy_models() == ["m"]
+
+
+@simulated
+async def test_watch__one_model_hangs_and_fills_the_server__it_leaves():
+    server = Server()
+    gateway = await SimulatedGateway.start(server)
+    (hung,) = gateway.fleet.models["m"]
+    # The server's own test names this model, and gets a reply at once.
+    other = replace(served_model("s0", model="other"), upstream=hung.upstream, upstream_model="x")
+    gateway.fleet.adopt(fleet(hung, other))
+    server.become("engine frozen")
+    keep_busy(gateway, 9, stream=True)
+
+    await asyncio.sleep(500)
+
+    assert ("s0", "m", "fails with status 504") in gateway.monitor.unhealthy_models()
 
 
 @simulated

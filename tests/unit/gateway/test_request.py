@@ -224,3 +224,14 @@ def test_parse__invalid_reranking__names_the_field(fields):
     body = {"model": "m", "query": "q", "documents": ["a"]} | fields
     with pytest.raises(InvalidInput, match=next(iter(fields))):
         InferenceRequest.parse(Endpoint.RERANK, json.dumps(body).encode())
+
+
+def test_parse__reranking_options__are_forwarded_and_the_instruction_is_billed_per_document():
+    body = {"model": "m", "query": "q", "documents": ["a", "b", "c"]}
+    options = {"instruction": "x" * 100, "max_tokens_per_doc": 9, "return_documents": False}
+    plain = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body).encode())
+
+    request = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body | options).encode())
+
+    assert json.loads(request.for_upstream("m", max_tokens=0, is_counted=False)) == body | options
+    assert (request.max_input - plain.max_input, request.ignored_fields) == (300, [])

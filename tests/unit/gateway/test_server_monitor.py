@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from contextlib import suppress
 from random import Random
 
 import pytest
 
-from rackstream.errors import UpstreamUnavailable
+from rackstream.errors import RackstreamError, UpstreamUnavailable
 from tests.support.simulated_fleet import (
     Payment,
     Server,
@@ -50,6 +51,100 @@ async def test_run__server_fails__its_request_moves_and_it_returns(
     await asyncio.sleep(4)
     await gateway.ask()
     assert len(bad.asked) == 2
+
+
+def keep_busy(gateway, clients, patience_seconds=None, **fields):
+    """Start clients that send one request after another, whether it fails or not."""
+
+    async def client():
+        while True:
+            with suppress(RackstreamError, TimeoutError):
+                await asyncio.wait_for(gateway.ask(**fields), patience_seconds)
+            await asyncio.sleep(1)
+
+    return [asyncio.create_task(client()) for _ in range(clients)]
+
+
+async def health_during(gateway, seconds):
+    seen = set()
+    for _ in range(seconds):
+        seen.add(gateway.monitor.hosts()["s0"] and not gateway.monitor.unhealthy_models())
+        await asyncio.sleep(1)
+    return seen
+
+
+@pytest.mark.parametrize("condition", ["killed", "loading", "frozen", "engine frozen"])
+@pytest.mark.parametrize("is_known", [False, True])
+@pytest.mark.parametrize(
+    ("traffic", "has_counters", "hang_seconds"),
+    [
+        ({"stream": True}, False, 125),
+        ({"stream": True, "patience_seconds": 30}, False, 130),
+        ({}, True, 125),
+        ({"patience_seconds": 60}, False, 130),
+        ({}, False, 615),
+    ],
+)
+@simulated
+async def test_run__saturated_server_fails__is_unhealthy_until_it_works(
+    condition, is_known, traffic, has_counters, hang_seconds
+):
+    server = Server(is_known=is_known, has_counters=has_counters)
+    gateway = await SimulatedGateway.start(server)
+    keep_busy(gateway, 9, max_tokens=3, **traffic)
+    assert await health_during(gateway, 10) == {True}
+
+    server.become(condition)
+    await asyncio.sleep(hang_seconds if condition == "engine frozen" else 15)
+    assert await health_during(gateway, 700 if condition == "engine frozen" else 30) == {False}
+
+    server.become("working")
+    await asyncio.sleep(15)
+    assert await health_during(gateway, 10) == {True}
+    assert b"word" in await gateway.ask()
+
+
+@pytest.mark.parametrize("status", [429, 503])
+@simulated
+async def test_run__hung_server_rejects_the_test_as_too_many__is_stalled(status):
+    server = Server()
+    gateway = await SimulatedGateway.start(server)
+    server.refusal = lambda asked: None if "seed" in asked else (status, "")
+    server.become("engine frozen")
+    keep_busy(gateway, 9, stream=True)
+    await asyncio.sleep(125)
+    assert await health_during(gateway, 300) == {False}
+
+
+@pytest.mark.parametrize(
+    ("traffic", "has_counters"),
+    [({"stream": True}, False), ({}, False), ({}, True), ({"patience_seconds": 60}, True)],
+)
+@simulated
+async def test_run__saturated_with_slow_answers__stays_healthy(traffic, has_counters):
+    gateway = await SimulatedGateway.start(Server(has_counters=has_counters))
+    keep_busy(gateway, 9, max_tokens=280, **traffic)
+    assert await health_during(gateway, 900) == {True}
+
+
+@pytest.mark.parametrize("has_counters", [False, True])
+@simulated
+async def test_run__full_server_is_stalled__its_answer_moves_only_on_proof(has_counters):
+    hung = Server(slots=1, has_counters=has_counters)
+    other = Server(condition="killed")
+    gateway = await SimulatedGateway.start(hung, other)
+    hung.become("engine frozen")
+    for _ in range(3):
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(gateway.ask(), 20)
+    answer = gateway.ask()
+    other.become("working")
+
+    await asyncio.sleep(400)
+
+    assert (gateway.monitor.hosts()["s0"], answer.done()) == (False, has_counters)
+    hung.become("working")
+    assert b"word" in await answer
 
 
 @pytest.mark.parametrize("slots", [1, 4])

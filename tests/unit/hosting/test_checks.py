@@ -124,6 +124,11 @@ def test_uptime__good_dead_and_good_hours__is_good_bad_and_a_remark(
     assert found == ["✓", "✗", "–"]
 
 
+def test_node__a_local_chain__shows_no_age(file):
+    node, *_ = on_chain(chain.check_chain, file)
+    assert str(node).endswith("is the newest")
+
+
 def test_report__the_next_one_does_not_come__loses_its_tick(file, court):
     court.post(Figures(1))
     assert marks(on_chain(chain.check_chain, file))["report"] == "✓"

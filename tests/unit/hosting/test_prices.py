@@ -22,6 +22,7 @@ def sell(path, host, more=""):
     [
         ("slots = 0", "", "slots is 0"),
         ('images = "yes"', "", "true or false"),
+        ("imageTokens = 100", "", "imageTokens is 100"),
         ('slots = "many"', "", "slots is 'many'"),
         ("slots = 8", "slots = 9", "two numbers of slots"),
         ("cachedInput = 0", "", "two prices"),
@@ -46,7 +47,7 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
         )
 
     monkeypatch.setattr(prices, "discover", discover)
-    sell(path, "a", 'cachedInput = "$0.50"\nslots = 1024')
+    sell(path, "a", 'cachedInput = "$0.50"\nslots = 1024\nimageTokens = 8192')
     edit(path, 'models = ["m"]', 'models = ["m", "whisper"]\nimages = true')
     sell(path, "b", 'cachedInput = "$0.50"')
     written = config.read(path)
@@ -60,14 +61,14 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     assert "($0.50 if cached)" in said
     assert "To sell m there, start it" in said
     (before,) = json.loads(written.fleet.read_text())["upstreams"]
-    assert before["slots"] == 1_024
+    assert (before["slots"], before.pop("imageTokens")) == (1_024, 8_192)
     assert before["images"] == {"m": True}
     assert "is not a chat, embedding or reranking model" in said
     edit(path, ', "whisper"]\nimages = true', "]")
     del before["images"]
 
     running = {"http://b"}
-    edit(path, "slots = 1024", "slots = 512")
+    edit(path, "slots = 1024\nimageTokens = 8192", "slots = 512")
     edit(path, 'cachedInput = "$0.50"', "cachedInput = 0")
     assert "It stays in the fleet" in run("apply --yes").output
     fleet = json.loads(written.fleet.read_text())

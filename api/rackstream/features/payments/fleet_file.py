@@ -18,7 +18,12 @@ from rackstream.redaction import host_of
 DEFAULT_SLOTS: Final = 64
 MAX_SLOTS: Final = 100_000
 
-_KEPT: Final = ("gpus", "apiKeyFile", "templateTokens", "images")
+DEFAULT_IMAGE_TOKENS: Final = 4_096
+"""The allowance for an image of any size. Some models enlarge every image to a number of tiles."""
+
+MAX_IMAGE_TOKENS: Final = 100_000
+
+_KEPT: Final = ("gpus", "apiKeyFile", "templateTokens", "images", "imageTokens")
 
 
 def server_url(url: str) -> str:
@@ -34,6 +39,16 @@ def parse_slots(value: object) -> int:
     if not 1 <= slots <= MAX_SLOTS:
         raise OutOfRange("slots", slots, 1, MAX_SLOTS)
     return slots
+
+
+def parse_image_tokens(value: object) -> int | None:
+    """Parse a server's allowance for each image, if it states one. Raises InvalidInput."""
+    if value is None:
+        return None
+    tokens = parse_uint(value, "imageTokens")
+    if not DEFAULT_IMAGE_TOKENS <= tokens <= MAX_IMAGE_TOKENS:
+        raise OutOfRange("imageTokens", tokens, DEFAULT_IMAGE_TOKENS, MAX_IMAGE_TOKENS)
+    return tokens
 
 
 def parse_images(value: object) -> bool | None:

@@ -25,7 +25,7 @@ from rackstream.errors import Busy, InvalidInput, RackstreamError
 from rackstream.gateway.group import link
 from rackstream.gateway.group.incoming_link import IncomingLink
 from rackstream.gateway.group.membership import Membership
-from rackstream.gateway.inference.request import MAX_BODY_BYTES, Endpoint
+from rackstream.gateway.inference.request import MAX_BODY_BYTES, OTHER_RERANK_PATHS, Endpoint
 from rackstream.gateway.payment_methods import channel_payer
 from rackstream.gateway.rejections import rejection
 from rackstream.http_client import ServerDisconnected
@@ -40,7 +40,7 @@ OWNER_SECONDS: Final = 30.0
 
 _RETRY_SECONDS: Final = 0.1
 
-_PAYERS_PATHS: Final = frozenset({*Endpoint, "/v1/key"})
+_PAYERS_PATHS: Final = frozenset({*Endpoint, *OTHER_RERANK_PATHS, "/v1/key"})
 _FACILITATOR_PATHS: Final = frozenset({"/verify", "/settle"})
 _CHANNELS_PATH: Final = "/v1/channels/"
 

@@ -85,14 +85,14 @@ class AnswerLength(NamedTuple):
         Pass `context_tokens` only for a server that stops at the end of its context. Such a server
         rejects a request whose prompt plus limit exceeds the context, so the limit is lowered or
         omitted. Plain completions always get a limit, because they would otherwise stop after 16
-        tokens.
+        tokens. The size of images is unknown, so they lower no limit.
         """
         if context_tokens is None:
             return tokens
         fills_context = tokens >= context_tokens - (request.counted_input or 0)
         if fills_context and request.endpoint is not Endpoint.COMPLETIONS:
             return None
-        if self.shortest == self.longest and not fills_context:
+        if request.has_images or (self.shortest == self.longest and not fills_context):
             return tokens
         # `max_input` may overstate the prompt, so a short answer is allowed even without room.
         room = context_tokens - request.max_input

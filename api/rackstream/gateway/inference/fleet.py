@@ -6,11 +6,13 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
      "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 64, "gpus": ["GPU-5fd4…", …],
                     "models": {"llama-3-70b": "meta-llama/Meta-Llama-3-70B"},
                     "tokenizer": "rackstream-ngram", "templateTokens": 200,
-                    "images": {"llama-3-70b": false}, "apiKeyFile": "/run/secrets/upstream"}],
+                    "images": {"llama-3-70b": false}, "imageTokens": 8192,
+                    "apiKeyFile": "/run/secrets/upstream"}],
      "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
 `models` maps the name that customers use to the server's own name. `templateTokens` is the maximum
-number of tokens that the server adds to a prompt. `images` overrides which models read images.
+number of tokens that the server adds to a prompt. `images` overrides which models read images,
+and `imageTokens` raises the allowance for each image.
 
 A server gets no requests while one of its `gpus` is leased, or while it is not up
 (`server_monitor`), and none for an unhealthy model (`model_monitor`). Servers with a free slot come
@@ -45,7 +47,13 @@ from rackstream.errors import (
     NotFound,
     UpstreamUnavailable,
 )
-from rackstream.features.payments.fleet_file import parse_images, parse_slots, server_url
+from rackstream.features.payments.fleet_file import (
+    DEFAULT_IMAGE_TOKENS,
+    parse_image_tokens,
+    parse_images,
+    parse_slots,
+    server_url,
+)
 from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens
@@ -73,6 +81,7 @@ _UPSTREAM_KEYS: Final = (
     "tokenizer",
     "templateTokens",
     "images",
+    "imageTokens",
     "apiKeyFile",
 )
 
@@ -101,6 +110,11 @@ class ServedModel:
     count: CountTokens | None
     template_tokens: int = 0
     reads_images: bool | None = None
+    image_tokens: int = DEFAULT_IMAGE_TOKENS
+
+    def added_tokens(self, images: int) -> int:
+        """Return the input tokens that the operator has declared beyond the usual allowances."""
+        return self.template_tokens + images * (self.image_tokens - DEFAULT_IMAGE_TOKENS)
 
     @property
     def problem(self) -> str | None:
@@ -431,6 +445,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
                 count=count,
                 template_tokens=template,
                 reads_images=parse_images(images.get(model)),
+                image_tokens=parse_image_tokens(fields.get("imageTokens")) or DEFAULT_IMAGE_TOKENS,
             )
         )
     return found

@@ -213,16 +213,13 @@ class ModelInfo:
         return await self._upstreams.ask(served.upstream, *question)
 
     async def count_input(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        """Ask the server how many input tokens the request has, including the chat template.
+        """Ask the server for the input tokens of a request without images, including the template.
 
         This takes at most COUNT_SECONDS. Returns None if the server cannot count, or if the request
         has several prompts. After a failure, the server is not asked for a while. A count is cached
         for OFFER_SECONDS, so that a request resent with an x402 payment costs what was offered.
         """
         prompt = request.prompt
-        if request.has_images:
-            # llama.cpp would count only the text, and others would decode images without payment.
-            return None
         if request.fields.get("documents") or request.fields.get("suffix"):
             # Older versions of vLLM do not count documents. Only the prompt is sent to be counted,
             # not the suffix.

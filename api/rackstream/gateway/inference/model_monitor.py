@@ -5,7 +5,8 @@
 2. A suspect gets the gateway's own minimal request. Any successful answer clears it.
 3. After FAILED_PROBES failures in a row, it is unhealthy on that server, until a probe succeeds.
 
-A server that is merely busy fails no probe. `server_monitor` deals with dead and frozen servers.
+A busy server fails no probe, unless a stream is waiting and nobody gets output.
+`server_monitor` deals with dead and frozen servers.
 """
 
 from __future__ import annotations
@@ -145,7 +146,10 @@ class ModelMonitor:
         if HTTPStatus.TOO_MANY_REQUESTS in statuses:
             return True
         if not _BUSY.isdisjoint(statuses):
-            return served.upstream.load > 0
+            server = served.upstream
+            silent_seconds = asyncio.get_running_loop().time() - server.active_at
+            is_hanging = server.streams > 0 and silent_seconds >= self.probe_seconds
+            return server.load > 0 and not is_hanging
         # Unknown software may object to the probe itself, such as to its limit of one token.
         is_unknown = self.model_info.report(served) is None
         return is_unknown and not is_gone and not INVALID_REQUEST.isdisjoint(statuses)

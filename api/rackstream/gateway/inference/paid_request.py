@@ -36,13 +36,15 @@ from rackstream.gateway.billing.request_payment import RequestPayment
 from rackstream.gateway.errors import UnknownModel, Unsupported
 from rackstream.gateway.inference import ollama
 from rackstream.gateway.inference.answer_length import SHORT_ANSWER_TOKENS, AnswerLength
-from rackstream.gateway.inference.answers import context_error, parse_answer, require_dimensions
+from rackstream.gateway.inference.answers import CONTEXT_EXCEEDED, parse_answer, require_dimensions
 from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.connection import WhileConnected
 from rackstream.gateway.inference.fleet import Choice, Fleet, ServedModel
+from rackstream.gateway.inference.image_check import ImageCheck, blames_image
+from rackstream.gateway.inference.input_count import estimated_input, with_counted_input
 from rackstream.gateway.inference.metering import Meter
 from rackstream.gateway.inference.model_info import ModelInfo
-from rackstream.gateway.inference.request import Endpoint, InferenceRequest
+from rackstream.gateway.inference.request import VLLM_RERANK_FIELDS, Endpoint, InferenceRequest
 from rackstream.gateway.inference.request_fields import CACHE_SALT
 from rackstream.gateway.inference.router import Router, checksums_of
 from rackstream.gateway.inference.slots import Slots
@@ -59,13 +61,6 @@ from rackstream.gateway.metrics import Metrics
 from rackstream.types import Address, ClusterId, Digest
 
 _log = structlog.get_logger(__name__)
-
-_COUNT_ABOVE_TOKENS: Final = 2_000
-"""The server is asked to count a prompt only if it may have more tokens than this."""
-
-_BYTES_PER_TOKEN: Final = 3
-"""The assumed bytes per token. English text and code have a few more bytes per token, so the
-estimated token counts are a little too high."""
 
 _KINDS: Final = {
     Endpoint.CHAT: Kind.CHAT,
@@ -104,6 +99,7 @@ class PaidInference:
     gateway: Address
     metrics: Metrics
     model_info: ModelInfo
+    image_check: ImageCheck
     default_max_tokens: int | None
 
     def reads_images(self, model: str) -> bool:
@@ -156,46 +152,21 @@ class PaidInference:
         context_tokens = self.model_info.context_tokens(served)
         return AnswerLength.of(request, self.default_max_tokens, context_tokens)
 
-    async def count_input(
-        self, request: InferenceRequest, choices: list[Choice]
-    ) -> InferenceRequest:
-        """Count a long prompt's tokens. Without a count, the payment must cover a token per byte.
-
-        Returns a copy of the request with `template_tokens` set, and with `counted_input` if the
-        server counted. Raises UpstreamAnswered if a chat is too long for every server.
-        """
-        template_tokens = max(choice.served.template_tokens for choice in choices)
-        if template_tokens:
-            request = replace(request, template_tokens=template_tokens)
-        if request.has_images:
-            return replace(request, context_tokens=_longest_context(self.model_info, choices))
-        context_tokens = self.model_info.context_tokens(choices[0].served)
-        # If `max_tokens` may not fit beside the prompt, the exact count is needed to lower it.
-        may_overflow = (
-            context_tokens is not None
-            and request.max_input + (request.max_tokens or 0) > context_tokens
-        )
-        if request.max_input <= _COUNT_ABOVE_TOKENS and not may_overflow:
-            return request
-        counted = await self.model_info.count_input(choices[0].served, request)
-        if counted is None:
-            return request
-        if request.endpoint is Endpoint.CHAT and not request.fields.get("truncate_prompt_tokens"):
-            longest = _longest_context(self.model_info, choices)
-            if longest is not None and counted > longest:
-                reason = f"{counted} tokens > {longest} maximum of the model's context"
-                raise UpstreamAnswered(context_error(reason))
-        return replace(request, counted_input=counted)
+    async def prepared(self, request: InferenceRequest, choices: list[Choice]) -> InferenceRequest:
+        """Add the facts that depend on a request's servers: its size, and the fields that they
+        ignore. Raises UpstreamAnswered if a chat is too long for every server."""
+        info = self.model_info
+        if request.endpoint is Endpoint.RERANK and info.runs(choices[0].served, Software.LLAMA_CPP):
+            ignored = filter(request.fields.get, VLLM_RERANK_FIELDS)
+            request = replace(request, ignored_fields=[*request.ignored_fields, *ignored])
+        return await with_counted_input(info, request, choices)
 
     async def estimate_input(self, request: InferenceRequest, regions: Sequence[str]) -> int:
         """The request's input tokens: the server's count, or else an estimate. Raises the errors of
         `choices`.
         """
         served = self.choices(request, regions)[0].served
-        if counted := await self.model_info.count_input(served, request):
-            return counted
-        count = served.count or _estimate_tokens
-        return request.prompt.max_tokens(count) + served.template_tokens
+        return await estimated_input(self.model_info, request, served)
 
     async def serve(
         self,
@@ -256,6 +227,7 @@ class PaidInference:
             self.router.remember(server, checksums)
             choice = untried.pop(server)
             model = choice.served.upstream_model
+            server.streams += request.is_stream
             begun = None
             try:
                 begun = await self._begin_at(
@@ -284,6 +256,7 @@ class PaidInference:
                 _log.warning("upstream failed", upstream=server.host, reason=error.message)
             finally:
                 if not isinstance(begun, StreamedAnswer):
+                    server.streams -= request.is_stream
                     self.slots.release(server)
         if busy:
             self.slots.reject_if_configured(busy)
@@ -342,15 +315,9 @@ class PaidInference:
         max_usage = request.max_usage(tokens)
         work = served.quote.work
         await payment.prepare(work)
-        question = partial(self._question, request, served, length=length, tokens=tokens)
+        limit = length.max_tokens(request, tokens, self._enforced_context(served))
         async with served.upstream.interruptible(is_movable):
-            try:
-                answer, body = await self._post(request, served, *question(salt=salt))
-            except UpstreamAnswered as error:
-                if CACHE_SALT not in error.message:
-                    raise
-                # Most servers without salts ignore the field, but some refuse it.
-                answer, body = await self._post(request, served, *question(salt=None))
+            answer, body = await self._post_adapting(request, served, limit=limit, salt=salt)
         try:
             meter = Meter(
                 request.prompt,
@@ -359,7 +326,7 @@ class PaidInference:
                 request.counted_input,
                 may_have_no_text=request.may_have_no_text,
                 has_tools=bool(request.fields.get("tools")),
-                template_tokens=served.template_tokens,
+                template_tokens=served.added_tokens(len(request.attachments.images)),
             )
             receipt = self._uncharged_receipt(request, served, payment, price=price)
             answer_format = request.answer_format(receipt.id, receipt.served_at)
@@ -402,6 +369,7 @@ class PaidInference:
             served.upstream.clear(served.upstream_model)
         else:
             served.upstream.suspect(served.upstream_model)
+        served.upstream.streams -= 1
         self.slots.release(served.upstream)
 
     def _uncharged_receipt(
@@ -430,10 +398,42 @@ class PaidInference:
             served_at=self.clock.now(),
         )
 
+    def _enforced_context(self, served: ServedModel) -> int | None:
+        """Return the context's length, if the server ends answers there. Ollama and llama.cpp
+        accept any limit, and without one they may write past the context's end."""
+        if self.model_info.runs(served, Software.OLLAMA, Software.LLAMA_CPP):
+            return None
+        return self.model_info.context_tokens(served)
+
+    async def _post_adapting(
+        self, request: InferenceRequest, served: ServedModel, *, limit: int | None, salt: str | None
+    ) -> tuple[UpstreamResponse, bytes]:
+        """Like `_post`, but if the server rejects a part that can go, try again without it."""
+        while True:
+            try:
+                return await self._post(request, served, limit=limit, salt=salt)
+            except UpstreamAnswered as error:
+                is_too_long = error.reason == CONTEXT_EXCEEDED
+                if salt is not None and CACHE_SALT in error.message:
+                    # Most servers without salts ignore the field, but some refuse it.
+                    salt = None
+                elif (
+                    is_too_long and limit and request.has_images and self._enforced_context(served)
+                ):
+                    # The context ends before the paid limit, so the answer needs no other.
+                    limit = None
+                elif blames_image(error.reason, error.message):
+                    attachments = request.attachments
+                    if not await self.image_check.leave_out_unreadable(served, attachments, salt):
+                        raise
+                else:
+                    raise
+
     async def _post(
-        self, request: InferenceRequest, served: ServedModel, path: str, question: bytes
+        self, request: InferenceRequest, served: ServedModel, *, limit: int | None, salt: str | None
     ) -> tuple[UpstreamResponse, bytes]:
         """Send a request. Return the answer, with its body unless it is a stream."""
+        path, question = self._question(request, served, limit=limit, salt=salt)
         answer = await self.upstreams.post(
             served.upstream,
             path,
@@ -450,25 +450,13 @@ class PaidInference:
         return answer, body
 
     def _question(
-        self,
-        request: InferenceRequest,
-        served: ServedModel,
-        *,
-        length: AnswerLength,
-        tokens: int,
-        salt: str | None,
+        self, request: InferenceRequest, served: ServedModel, *, limit: int | None, salt: str | None
     ) -> tuple[str, bytes]:
-        """Build the path and body for the model server, limiting the answer to `tokens` tokens."""
+        """Build the path and body for the model server, limiting the answer to `limit` tokens."""
         info = self.model_info
         model = served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS and info.runs(served, Software.OLLAMA):
             return ollama.EMBED_PATH, ollama.embed_question(request, model)
-        if info.runs(served, Software.OLLAMA, Software.LLAMA_CPP):
-            # These servers accept any limit. Without one, they may write past the context's end.
-            context_tokens = None
-        else:
-            context_tokens = info.context_tokens(served)
-        limit = length.max_tokens(request, tokens, context_tokens)
         is_counted = served.count is not None
         body = request.for_upstream(model, max_tokens=limit, is_counted=is_counted, salt=salt)
         return request.endpoint, body
@@ -481,13 +469,3 @@ class PaidInference:
         if request.endpoint is Endpoint.COMPLETIONS:
             return completion_probe(model)
         return probe(_KINDS[request.endpoint], model)
-
-
-def _longest_context(info: ModelInfo, choices: list[Choice]) -> int | None:
-    """Return the longest context among the servers; None if one of them is unknown."""
-    lengths = [info.context_tokens(choice.served) or 0 for choice in choices]
-    return max(lengths) if all(lengths) else None
-
-
-def _estimate_tokens(text: str) -> int:
-    return len(text.encode()) // _BYTES_PER_TOKEN

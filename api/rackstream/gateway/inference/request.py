@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import string
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import partial
 from typing import Any, Final
@@ -16,7 +16,7 @@ from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import Incoherent, Malformed, OutOfRange, Oversized
 from rackstream.gateway.inference.answer_format import AnswerFormat, CompletionFormat
 from rackstream.gateway.inference.answers import Usage
-from rackstream.gateway.inference.content.attachments import Attachments
+from rackstream.gateway.inference.content.attachments import Attachments, without_images
 from rackstream.gateway.inference.content.history import Fields, arranged, mend, parse_body
 from rackstream.gateway.inference.messages.message_request import ignored_in_message, to_chat
 from rackstream.gateway.inference.messages.message_writer import MessageWriter
@@ -75,6 +75,11 @@ class Endpoint(StrEnum):
     RERANK = "/v1/rerank"
 
 
+OTHER_RERANK_PATHS: Final = ("/rerank", "/v2/rerank")
+"""vLLM serves these too, for the clients of Jina and Cohere."""
+
+VLLM_RERANK_FIELDS: Final = ("instruction", "max_tokens_per_doc", "return_documents")
+
 _PROMPTS: Final = {
     Endpoint.CHAT: "messages",
     Endpoint.COMPLETIONS: "prompt",
@@ -83,7 +88,7 @@ _PROMPTS: Final = {
 }
 
 _GENERATION: Final = FORWARDED | {"n", "best_of", "max_tokens", "max_completion_tokens"}
-_RERANKING: Final = frozenset({"query", "top_n", "truncate_prompt_tokens"})
+_RERANKING: Final = frozenset({"query", "top_n", "truncate_prompt_tokens", *VLLM_RERANK_FIELDS})
 _READ: Final = {
     endpoint: names | {"model", "stream", "stream_options", _PROMPTS[endpoint]}
     for endpoint, names in (
@@ -112,11 +117,11 @@ class InferenceRequest:
         wants_usage: Whether the customer wants the usage at the end of a stream.
         response: The original request, if it was made to the Responses API.
         counted_input: The model server's count of the input tokens; None if no count was requested.
+        counted_text: The same for a request with images, without them.
         is_message: Whether the original request was made to Anthropic's Messages API.
-        template_tokens: An allowance for servers whose chat template adds more tokens than usual.
+        template_tokens: An allowance for servers whose template or images take more tokens.
         ignored_tools: The types of the request's tools that are not passed on to the model.
         ignored_fields: The names of the request's fields that have no effect.
-        ignored_content: The types of the attachments that were replaced by notes.
         context_tokens: The model's longest context, which limits the allowance for images.
         client_salt: The client's own `cache_salt`, if any.
         max_input: The most input tokens that the request can use.
@@ -131,20 +136,22 @@ class InferenceRequest:
     wants_usage: bool
     prompt: Prompt = field(repr=False)
     fields: Mapping[str, Any] = field(repr=False)
+    attachments: Attachments = field(repr=False, compare=False)
     response: ResponseRequest | None = None
     counted_input: int | None = None
+    counted_text: int | None = None
     is_message: bool = False
     template_tokens: int = 0
     ignored_tools: Sequence[str] = ()
     ignored_fields: Sequence[str] = ()
-    ignored_content: Sequence[str] = ()
-    has_images: bool = False
     context_tokens: int | None = None
     client_salt: object = field(default=None, repr=False)
     max_input: int = field(init=False)
 
     def __post_init__(self) -> None:
         limit = self.prompt.max_tokens() + self.template_tokens
+        if self.counted_text is not None:
+            limit = min(self.counted_text + self.prompt.allowance + self.template_tokens, limit)
         if self.counted_input is not None:
             limit = min(self.counted_input, limit)
         elif self.context_tokens is not None:
@@ -211,14 +218,33 @@ class InferenceRequest:
             is_message=is_message,
             ignored_tools=ignored,
             ignored_fields=ignored_fields + attachments.ignored_fields,
-            ignored_content=attachments.ignored,
-            has_images=attachments.image_tokens > 0,
+            attachments=attachments,
             client_salt=client_salt,
         )
 
     @property
     def may_have_no_text(self) -> bool:
         return any(map(self.fields.get, TEXTLESS))
+
+    @property
+    def has_images(self) -> bool:
+        """Whether the request came with images to forward, even if notes have replaced them."""
+        return self.attachments.image_tokens > 0
+
+    @property
+    def ignored_content(self) -> Sequence[str]:
+        """The types of the attachments that were replaced by notes."""
+        return self.attachments.ignored
+
+    def without_images(self) -> InferenceRequest:
+        if not self.has_images:
+            return self
+        return replace(
+            self,
+            fields={**self.fields, "messages": list(map(without_images, self.fields["messages"]))},
+            prompt=self.prompt._replace(allowance=0),
+            attachments=Attachments(self.attachments.reads_images),
+        )
 
     def answer_format(self, receipt_id: bytes, now: int) -> AnswerFormat:
         """Create the formatter that encodes the answer in the API that the customer called."""
@@ -344,7 +370,7 @@ def _answers_per_prompt(fields: Fields, prompts: int) -> int:
 
 
 def _pairs(fields: Fields) -> Prompt:
-    """Validate a request to rerank. The model reads the query again with each document."""
+    """Validate a request to rerank. The model reads query and instruction with each document."""
     query = fields.get("query")
     if not isinstance(query, str) or not query:
         raise Malformed("query", query, "a non-empty string")
@@ -354,9 +380,14 @@ def _pairs(fields: Fields) -> Prompt:
     if fields.get("top_n") is not None:
         # For vLLM, 0 means all documents. For llama.cpp, it means none.
         fields["top_n"] = min(parse_uint(fields["top_n"], "top_n"), len(documents)) or None
-    repeated = len(query.encode()) * (len(documents) - 1)
+    instruction = fields.get("instruction") or ""
+    if not isinstance(instruction, str):
+        raise Malformed("instruction", instruction, "a string")
+    repeated = len((query + instruction).encode()) * (len(documents) - 1)
     allowance = repeated + _PAIR_TOKENS * len(documents)
-    return Prompt(texts=(query, *documents), ids=0, messages=0, allowance=allowance)
+    return Prompt(
+        texts=(query, *documents), ids=0, messages=0, context=(instruction,), allowance=allowance
+    )
 
 
 def _output_limit(fields: Mapping[str, Any], *, is_message: bool) -> int | None:

@@ -8,10 +8,13 @@ answer, so a busy server is not mistaken for a frozen one.
 | refuses connections or reports errors | down | stay: a server that shuts down finishes them |
 | is silent for SILENT_SECONDS | down | move to another server, or fail |
 | the same, with requests and unknown software | stalled | move if another server is up |
-| answers, but cannot write one token | stalled | the same, after the limit for a first byte |
+| has a free slot, but cannot write one token | stalled | the same, after the first-byte limit |
+| is overdue (`progress`), and cannot write one token | stalled | stay, unless counters prove it |
 
-Unknown software may answer nothing while it works. The last row is for servers whose engine can
-hang behind a working HTTP process. They get a one-token request if their output pauses.
+Unknown software may answer nothing while it works. The fourth row is for servers whose engine can
+hang behind a working HTTP process. They get a one-token request as soon as their output pauses. At
+a full server, that request would only wait behind the others, so it is sent only once the server is
+overdue.
 """
 
 from __future__ import annotations
@@ -23,9 +26,11 @@ from typing import Final
 import structlog
 
 from rackstream.features.payments.model_servers import Kind, Software, probe
+from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.model_monitor import ModelMonitor
+from rackstream.gateway.inference.progress import Progress
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import Reply, ServerState, Upstream, Upstreams
 
@@ -42,10 +47,13 @@ _SEPARATE_ENGINES: Final = (Software.VLLM, Software.TGI)
 
 @dataclass(slots=True)
 class _Watch:
-    """The results of one server's earlier checks. Times are on the event loop's clock."""
+    """The results of one server's earlier checks. Times are on the event loop's clock.
+    `excused_at` is when long answers could last have explained its silence."""
 
+    progress: Progress
     answered_at: float
     up_at: float
+    excused_at: float = 0.0
     had_requests: bool = False
 
 
@@ -100,7 +108,7 @@ class ServerMonitor:
     async def _watch(self, served: ServedModel) -> None:
         """Check a server until it has left the fleet and finished its requests."""
         server = served.upstream
-        watch = _Watch(answered_at=_now(), up_at=_now())
+        watch = _Watch(Progress(server, self.upstreams), answered_at=_now(), up_at=_now())
         while server in self.fleet.by_server or server.in_flight:
             served = self.fleet.by_server.get(server, served)
             self._set_state(server, await self._check(served, watch))
@@ -130,21 +138,47 @@ class ServerMonitor:
     async def _check_engine(self, served: ServedModel, watch: _Watch) -> ServerState:
         """Return the state of a server that answers HTTP requests, but whose engine may hang."""
         server = served.upstream
-        report = self.model_info.report(served)
-        if report is None or report.software not in _SEPARATE_ENGINES:
+        progress = watch.progress
+        if await progress.update():
             return ServerState.UP
-        # At a full server, the test would only wait behind the customers' requests.
-        should_write = watch.had_requests and 0 < server.load < server.slots
-        has_paused = should_write and _now() > server.active_at + CHECK_SECONDS
-        if not has_paused and server.state is not ServerState.STALLED:
+        # The one-token request takes the rest of the limit.
+        patience = max(self.first_byte_seconds - self.silent_seconds, self.first_byte_seconds / 2)
+        is_overdue = progress.is_overdue(patience)
+        if not (is_overdue or self._has_paused(served, watch)):
             return ServerState.UP
-        path, body = probe(report.kind or Kind.CHAT, served.upstream_model)
-        reply = await self.upstreams.check(server, path, body, seconds=self.silent_seconds)
-        if reply is not Reply.SILENT:
+        reply = await self._ask_for_token(served, watch)
+        await progress.update()
+        is_writing = _now() < server.active_at + self.silent_seconds / 2
+        if is_writing or reply in (Reply.ANSWERED, Reply.REFUSED):
+            # `model_monitor` deals with errors.
+            progress.reset()
             return ServerState.UP
-        if _now() > max(watch.up_at, server.active_at) + self.first_byte_seconds:
+        if reply is Reply.BUSY and not is_overdue:
+            return ServerState.UP
+        if not (progress.has_live_counters or self._should_answer_at_once(served)):
+            watch.excused_at = _now()
+        if _now() > max(watch.up_at, watch.excused_at, server.active_at) + self.first_byte_seconds:
             server.interrupt(only_movable=True)
         return ServerState.STALLED
+
+    def _should_answer_at_once(self, served: ServedModel) -> bool:
+        server = served.upstream
+        return server.load < server.slots and self.model_info.runs(served, *_SEPARATE_ENGINES)
+
+    def _has_paused(self, served: ServedModel, watch: _Watch) -> bool:
+        """Whether a separate engine is stalled, or writes nothing although it has a free slot."""
+        server = served.upstream
+        if server.state is ServerState.STALLED:
+            return self.model_info.runs(served, *_SEPARATE_ENGINES)
+        return watch.had_requests and server.load > 0 and self._should_answer_at_once(served)
+
+    async def _ask_for_token(self, served: ServedModel, watch: _Watch) -> Reply:
+        seconds = self.silent_seconds
+        if not self.model_info.runs(served, *_SEPARATE_ENGINES):
+            # The server may have to load the model first, so each attempt waits longer.
+            seconds = max(seconds, min(_now() - watch.up_at, MAX_ANSWER_SECONDS))
+        path, body = probe(self.model_info.kind(served) or Kind.CHAT, served.upstream_model)
+        return await self.upstreams.check(served.upstream, path, body, seconds=seconds)
 
     def _set_state(self, server: Upstream, state: ServerState) -> None:
         if state is not server.state:

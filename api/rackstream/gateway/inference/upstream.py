@@ -44,6 +44,9 @@ _JSON: Final = b"application/json"
 # The server works, but has too many requests or is still loading the model.
 _BUSY: Final = frozenset({429, 503})
 
+# The same, or a proxy has given up waiting for the server.
+_NOT_STARTED: Final = _BUSY | {504}
+
 # The server works, but does not have the model (any more).
 _NO_MODEL: Final = 404
 
@@ -59,6 +62,9 @@ _IDLE_CONNECTION_SECONDS: Final = 4.0
 
 _PROBE_SECONDS: Final = 30.0
 
+_MIN_TIMEOUT_SECONDS: Final = 10.0
+"""A request that is given up sooner does not count as timed out."""
+
 _MIN_RETRY_SECONDS: Final = 2.0
 _MAX_RETRY_SECONDS: Final = 60.0
 _MAX_DOUBLINGS: Final = 5
@@ -73,9 +79,10 @@ class ServerState(StrEnum):
 
 
 class Reply(Enum):
-    """How a server reacted to a health check."""
+    """How a server reacted to a health check. Only a request for inference can find it busy."""
 
     ANSWERED = auto()
+    BUSY = auto()
     REFUSED = auto()
     SILENT = auto()
 
@@ -109,9 +116,10 @@ class Upstream:
     """One model server and its current state.
 
     `slots` is how many requests the server can serve at once. `gpu_ids` is empty if its GPUs are
-    unknown. `active_at` is when it last sent output, on the event loop's clock. `round_trip_ms`
+    unknown. `active_at` is when it last made progress, on the event loop's clock. `round_trip_ms`
     estimates the network latency: it is the fastest response time of a query without inference.
-    `last_turn` orders the servers by when they last got a request.
+    `last_turn` orders the servers by when they last got a request. `streams` is the streamed part
+    of `in_flight`, and `timeouts` counts the requests given up since its last progress.
 
     `suspects` counts the failed probes of each model in doubt, and `unhealthy` has the problem of
     each model that is out of rotation (`model_monitor`). Both use the server's names.
@@ -123,6 +131,8 @@ class Upstream:
     gpu_ids: frozenset[GpuId] = frozenset()
     is_leased: bool = False
     in_flight: int = 0
+    streams: int = 0
+    timeouts: int = 0
     # The requests of the gateway's other processes, and the slots that this one leaves to them.
     elsewhere: int = 0
     ceded: int = 0
@@ -330,6 +340,7 @@ class Upstreams:
             UpstreamFault: The stream's first event is invalid.
         """
         clock = asyncio.get_running_loop()
+        started = clock.time()
         try:
             try:
                 answer = await self._begin(upstream, path, body, is_stream)
@@ -346,6 +357,10 @@ class Upstreams:
         except (TimeoutError, ConnectionError) as error:
             upstream.failed(clock.time())
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
+        except asyncio.CancelledError:
+            if clock.time() - started >= _MIN_TIMEOUT_SECONDS:
+                upstream.timeouts += 1
+            raise
         upstream.active_at = clock.time()
         upstream.forget_failures()
         return answer
@@ -400,14 +415,24 @@ class Upstreams:
 
         Raises UpstreamUnavailable if the server cannot be reached or its response is too large.
         """
+        status, body = await self.read(upstream, path, question)
         try:
-            return await self._ask(upstream, path, question)
+            return status, from_json(body)
+        except ValueError:
+            return status, None
+
+    async def read(
+        self, upstream: Upstream, path: str, question: bytes | None = None
+    ) -> tuple[int, bytes]:
+        """Like `ask`, but return the body unparsed."""
+        try:
+            return await self._read(upstream, path, question)
         except (TimeoutError, ConnectionError) as error:
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
 
-    async def _ask(
+    async def _read(
         self, upstream: Upstream, path: str, question: bytes | None
-    ) -> tuple[int, object]:
+    ) -> tuple[int, bytes]:
         clock = asyncio.get_running_loop()
         started = clock.time()
         with await self._send(upstream, path, question) as response:
@@ -419,10 +444,7 @@ class Upstreams:
                 body += part
                 if len(body) > _MAX_INFORMATION_BYTES:
                     raise UpstreamUnavailable(f"{upstream.host}: the answer is too large")
-        try:
-            return response.status, from_json(body)
-        except ValueError:
-            return response.status, None
+        return response.status, bytes(body)
 
     async def check(
         self, upstream: Upstream, path: str, question: bytes | None, *, seconds: float
@@ -431,7 +453,7 @@ class Upstreams:
         `seconds`, or if its machine cannot be reached."""
         try:
             async with _while_active(upstream, seconds):
-                status, _ = await self._ask(upstream, path, question)
+                status, _ = await self._read(upstream, path, question)
         except TimeoutError:
             return Reply.SILENT
         except NotConnected as error:
@@ -440,6 +462,8 @@ class Upstreams:
             return Reply.SILENT if is_lost else Reply.REFUSED
         except (ConnectionError, UpstreamUnavailable):
             return Reply.REFUSED
+        if question is not None and status in _NOT_STARTED:
+            return Reply.BUSY
         return Reply.REFUSED if status in _FAILING else Reply.ANSWERED
 
     async def close(self) -> None:

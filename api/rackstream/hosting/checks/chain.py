@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from typing import Final
 
 import httpx
@@ -48,14 +49,15 @@ async def check_chain(config: Config, platform: Platform) -> list[Finding]:
     findings = []
     try:
         head = await client.block()
-        age = f"block {head.number} of {client.node.host} is {client.head_age_seconds:.0f} s old"
+        seconds = client.head_age_seconds
+        age = "the newest" if math.isnan(seconds) else f"{seconds:.0f} s old"
         for subject in list(checks):
             findings += await checks[subject](config, platform)
             del checks[subject]
     except (RackstreamError, OSError) as error:
         skipped = [unchecked(subject, "is not checked without the node") for subject in checks]
         return [bad("node", str(error), REMEDIES["chain"]), *findings, *skipped]
-    return [good("node", age), *findings]
+    return [good("node", f"block {head.number} of {client.node.host} is {age}"), *findings]
 
 
 async def _reporters(config: Config, platform: Platform) -> list[Finding]:

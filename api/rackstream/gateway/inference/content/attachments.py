@@ -3,7 +3,7 @@
 | attachment | in the user's current turn | anywhere else |
 |---|---|---|
 | a user's or tool's inline image, if the model reads images | is forwarded | is forwarded |
-| any other | is rejected | becomes a note |
+| any other, or one that the server cannot decode | is rejected | becomes a note |
 
 Clients resend the whole conversation, so rejecting an old attachment would fail all later requests.
 """
@@ -21,6 +21,16 @@ from rackstream.gateway.inference.content.images import IMAGE_TYPES, Image, pars
 MAX_IMAGES: Final = 500
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class AttachedImage:
+    """An image that is forwarded. If `is_required`, no note may replace it."""
+
+    image: Image
+    kind: str
+    place: str
+    is_required: bool
+
+
 @dataclass(slots=True)
 class Attachments:
     """The attachments of one request. `ignored` has the types of those that became notes, and
@@ -28,6 +38,7 @@ class Attachments:
 
     reads_images: Callable[[], bool]
     image_tokens: int = 0
+    images: list[AttachedImage] = field(default_factory=list)
     ignored: list[str] = field(default_factory=list)
     ignored_fields: list[str] = field(default_factory=list)
     _images: int = 0
@@ -50,6 +61,19 @@ class Attachments:
             if isinstance(content, list):
                 content = self._content(content, message.get("role"), is_current=number in turn)
             message["content"] = content
+
+    def leave_out(self, attached: AttachedImage) -> None:
+        """Replace an image that the server cannot read by a note, within its message. Raises
+        Malformed if the image is required."""
+        if attached.is_required:
+            media_type, _, _ = attached.image.url.removeprefix("data:").partition(";")
+            expected = "an intact PNG or JPEG image; this model's server cannot read this file"
+            raise Malformed(attached.place, media_type, expected)
+        self.images.remove(attached)
+        self.ignored.append(attached.kind)
+        part = attached.image.part
+        part.clear()
+        part.update(type="text", text=f"[{attached.kind} left out: not a readable PNG or JPEG]")
 
     def _bare(self, part: Fields) -> Fields:
         """Keep only a part's text. vLLM would fetch an `image_url` beside a `uuid`."""
@@ -74,15 +98,27 @@ class Attachments:
         self._images += is_readable
         if self._images > MAX_IMAGES:
             raise Oversized("images", self._images, MAX_IMAGES)
+        is_required = is_current and attachment.is_required
         try:
             image = _image(attachment, is_readable=is_readable)
         except InvalidInput:
-            if is_current and attachment.is_required:
+            if is_required:
                 raise
             self.ignored.append(attachment.kind)
             return {"type": "text", "text": note(attachment.kind, reads_images=reads_images)}
         self.image_tokens += image.max_tokens
+        self.images.append(
+            AttachedImage(image, attachment.kind, attachment.place, is_required=is_required)
+        )
         return image.part
+
+
+def without_images(message: Fields) -> Fields:
+    """Copy a resolved message, keeping only its text."""
+    content = message.get("content")
+    if not isinstance(content, list):
+        return message
+    return {**message, "content": list(filter(_is_text, content)) or ""}
 
 
 def _image(attachment: Attachment, *, is_readable: bool) -> Image:

@@ -12,6 +12,7 @@ from math import ceil
 from typing import Any, Final, NamedTuple
 
 from rackstream.errors import Malformed, Oversized
+from rackstream.features.payments.fleet_file import DEFAULT_IMAGE_TOKENS
 from rackstream.features.payments.model_servers import field
 
 IMAGE_TYPES: Final = frozenset({"image_url", "input_image", "image"})
@@ -19,10 +20,15 @@ IMAGE_TYPES: Final = frozenset({"image_url", "input_image", "image"})
 
 MAX_PIXELS: Final = 8_192 * 8_192
 
-# Some models enlarge every image to a number of tiles. Others take a token for each patch.
-_BASE_TOKENS: Final = 4_096
+# Some models take a token for each patch.
 _PATCH_PIXELS: Final = 28
 _MAX_PATCHES: Final = 16_384
+
+_USUAL_ADDED_TOKENS: Final = 16
+"""An estimate for the markers around an image, and for the enlargement of a tiny one."""
+
+_USUAL_MAX_TOKENS: Final = 1_600
+"""Limits an estimate, because many models scale large images down."""
 
 _MAX_JPEG_SEGMENTS: Final = 1_024
 _JPEG_FRAMES: Final = frozenset(range(0xC0, 0xD0)) - {0xC4, 0xC8, 0xCC}
@@ -30,10 +36,15 @@ _WEBP_SIDE: Final = 0x3FFF
 
 
 class Image(NamedTuple):
-    """An image as a part of a chat message, and its allowance of input tokens."""
+    """An image as a part of a chat message, with its allowance and an estimate of its tokens."""
 
     part: dict[str, Any]
     max_tokens: int
+    usual_tokens: int
+
+    @property
+    def url(self) -> str:
+        return str(self.part["image_url"]["url"])
 
 
 def parse_image(part: Mapping[str, Any], place: str) -> Image:
@@ -60,8 +71,9 @@ def parse_image(part: Mapping[str, Any], place: str) -> Image:
     if detail in ("low", "high"):
         image["detail"] = str(detail)
     patches = ceil(width / _PATCH_PIXELS) * ceil(height / _PATCH_PIXELS)
-    tokens = _BASE_TOKENS + min(patches, _MAX_PATCHES)
-    return Image({"type": "image_url", "image_url": image}, tokens)
+    tokens = DEFAULT_IMAGE_TOKENS + min(patches, _MAX_PATCHES)
+    usual_tokens = min(patches + _USUAL_ADDED_TOKENS, _USUAL_MAX_TOKENS)
+    return Image({"type": "image_url", "image_url": image}, tokens, usual_tokens)
 
 
 def _inline_data(part: Mapping[str, Any], place: str) -> str:
