@@ -210,3 +210,28 @@ def test_simulate__one_bad_value__changes_nothing(platform):
             platform.simulate("A", **{"rent": 2} | given)
 
     assert platform.web3.eth.block_number == height
+
+
+def test_simulate__a_prepaid_year__keeps_the_loan_current_and_a_sale_refunds_the_rest():
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        loan = {"lender": "TEST::2", "dollars": 150_000, "rate": "11%", "months": 48}
+        platform.create_cluster(
+            "Mine",
+            "MINE",
+            gpus=8,
+            model="H100",
+            holders={"TEST::1": 1_500},
+            share_price=100,
+            loans=[loan],
+        ).send()
+        with platform.as_account("TEST::3") as customer:
+            customer.prepay("MINE", 365 * 400, days=365, ref="INV-1").send()
+
+        run = platform.simulate("MINE", days=65, rent=0)
+
+        assert {day.income_usd6 for day in run.days[1:]} == {400 * 10**6}
+        # Holders are paid only once operator and lender have all that is due.
+        assert all(day.holders_usd6 and not day.is_in_default for day in run.days)
+        platform.sell_cluster("MINE", 250_000)
+        (held,) = platform.prepayments("MINE")
+        assert 0 < held.refunded_usd6 == held.amount_usd6 - held.released_usd6

@@ -302,6 +302,18 @@ def test_roll_out__stablecoin_that_is_no_contract__is_refused(
     assert not list(tmp_path.iterdir())
 
 
+def test_roll_out__stablecoin_with_18_decimals__sends_and_records_nothing(
+    deployer, role_holders, tmp_path
+):
+    coin = deployer.deploy(built.HostileUsd, 18)
+    nonce = deployer.nonce
+
+    with pytest.raises(DeploymentError, match="has 18 decimals, and Rackstream needs 6"):
+        list(roll_out(deployer, role_holders, coin.address, tmp_path))
+
+    assert (deployer.nonce, list(tmp_path.iterdir())) == (nonce, [])
+
+
 def test_roll_out__no_stablecoin_off_the_local_chain__is_refused_before_anything(
     deployer, role_holders, tmp_path, monkeypatch
 ):

@@ -1,5 +1,7 @@
 """Who paid in 30 days, for one GPU that is always busy."""
 
+from dataclasses import replace
+
 import pytest
 
 from rackstream.domain.revenue.income_sources import income_sources
@@ -101,3 +103,10 @@ def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate(
     collected = [Payment(NOW - ago, "user", 100, Source.INFERENCE) for ago in (2, 1, 0)]
 
     assert sources(*collected, first=NOW - 2).customers_rate_usd6 == 200
+
+
+@pytest.mark.parametrize(("payer", "related"), [("friend", 300), ("operator", 0)])
+def test_income_sources__related_party_states_days__is_exempt_only_as_an_officer(payer, related):
+    paid = replace(line(300, -30, 30), payer=payer)
+    found = sources(paid, relations=[Relation(payer, 0, None)])
+    assert (found.related_usd6, found.outside_rate_usd6) == (related * USD, (300 - related) * USD)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -13,6 +13,9 @@ if TYPE_CHECKING:
     from rackstream.chain.signer import Sent
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
+
+_CURE_ROUNDS: Final = 7
+"""A cure moves money, pays up to four loans, ends the auction, and reports the result."""
 
 auction = Noun("auction", "Bid for a whole cluster, or have one in default sold.")
 
@@ -99,8 +102,7 @@ async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> N
     from rackstream.types import ClusterId
 
     await run.platform.cluster(cluster_id)
-    # A cure has up to three stages. The last round only reports the result.
-    for _ in range(4):
+    for _ in range(_CURE_ROUNDS):
         plan = await plan_cure(
             run.platform, run.address, ClusterId(cluster_id), rank, pays_rest=pay_rest
         )

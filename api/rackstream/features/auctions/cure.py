@@ -41,8 +41,10 @@ async def cure(
     defaulted = {number: loan for number, loan in enumerate(loans, start=1) if loan.is_in_default}
     rank = rank or min(defaulted, default=None)
     is_forced = bool(sale and sale.lot and sale.lot.facility)
+    unmoved = ""
     if any(loan.late_days for loan in loans):
         waiting = await reader.waiting.read(block, cluster_id)
+        unmoved = describe_waiting(waiting.money)
         if waiting.steps:
             rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank and rank in defaulted else 0
             plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
@@ -76,7 +78,7 @@ async def cure(
             plan = replace(plan, later=[expiry.text])
     return replace(
         plan,
-        terms=[warning],
+        terms=[warning, f"Caution: {unmoved} It cannot be moved yet."] if unmoved else [warning],
         summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, facts),
     )
 

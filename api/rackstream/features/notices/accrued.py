@@ -23,6 +23,10 @@ class AccruedReader:
         self._loans = loans
         self._waiting = waiting
 
+    async def find(self, reading: BlockReader, cluster_id: int) -> AccruedIncome | None:
+        """Like `read`, but also return None if reading is too slow for a page."""
+        return await self._payers.unless_slow("accrued income", self.read(reading, cluster_id))
+
     async def read(self, reading: BlockReader, cluster_id: int) -> AccruedIncome | None:
         """Return None if the cluster does not earn. Raises Unavailable or ChainError."""
         payers = await self._payers.read(reading, cluster_id)

@@ -157,7 +157,7 @@ class WalletNotices:
         for cluster_id in held_units(account).keys() | book.bidders.of(account.owner).keys():
             offers = book.open_offers(account.block.time, cluster_id)
             own = [offer for offer in offers if offer.terms.maker == account.owner]
-            if own and (accrued := await self._accounts.notices.accrued.read(reading, cluster_id)):
+            if own and (accrued := await self._accounts.notices.accrued.find(reading, cluster_id)):
                 material = (offer for offer in own if accrued.is_material(offer.terms.price_usd6))
                 notices += [_warn_accrued(offer, accrued) for offer in material]
         return notices

@@ -6,7 +6,7 @@ from typing import Final
 
 from rackstream.chain.client import ChainClient
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import ContractReverted
+from rackstream.errors import ContractReverted, NodeRefused
 from rackstream.types import Address
 
 _DELEGATION: Final = bytes.fromhex("ef0100")
@@ -35,5 +35,5 @@ async def admission_warnings(client: ChainClient, wallet: Address) -> list[str]:
 async def _answers(client: ChainClient, contract: Address, view: str) -> bool:
     try:
         return any(await client.call(contract, keccak256(view.encode())[:4]))
-    except ContractReverted:
+    except (ContractReverted, NodeRefused):
         return False

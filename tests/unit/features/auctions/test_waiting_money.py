@@ -102,3 +102,22 @@ def test_keeper__only_recent_rent_could_cure__does_not_sell(wait_with, keep):
 
     assert (sent, keep.metric("auction_held")) == ([], 1)
     assert "lease settle" in warnings
+
+
+def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(
+    terminal, owned, life, customer, guardian
+):
+    system = life.system
+    life.give_usd(customer, 20_000 * USD)
+    terminal.ok("income pay 1 --dollars 9000", customer)
+    system.waterfall.pauseInflow(3_600, sender=guardian)
+    system.stablecoin.approve(system.payments, 8_000 * USD, sender=customer)
+    system.payments.pay((1, bytes(32)), 8_000 * USD, [], b"r" * 32, sender=customer)
+    days_later(10)
+
+    shown = terminal.ok("cluster view 1")
+    assert "$8,000.00 of stuck payments; $9,000.00 of undistributed income" in shown
+    terminal.ok("auction cure 1")
+
+    assert system.waterfall.state(1).received == 17_000 * USD
+    assert "Late loan" not in terminal.ok("cluster view 1")

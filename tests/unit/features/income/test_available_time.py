@@ -7,6 +7,7 @@ from rackstream.audit.checks.finding import Outcome, Section
 from rackstream.chain.client import ChainClient
 from rackstream.domain.revenue.payment_trace import Place
 from rackstream.features.clusters import tasks
+from rackstream.formatting import dollars
 from tests.support.auditing import audited
 from tests.support.keeper import send_tasks, task_context
 from tests.support.oracle import let_name_reporters
@@ -99,3 +100,10 @@ async def test_search__many_specifications_not_applied__books_their_costs_in_ste
         assert await search() == []
     finally:
         await client.close()
+
+
+def test_notices__no_reports_for_ten_days__name_the_cost_that_is_not_held_back(terminal, books):
+    travel_to_epoch(books.first_epoch + 240)
+    unbooked = dollars(216 * SPEC["gpuCount"] * CONTRACTED)
+
+    assert f"can charge later income up to {unbooked} more" in terminal.ok("cluster view 1")

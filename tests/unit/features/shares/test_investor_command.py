@@ -1,5 +1,6 @@
 """`rackstream investor` and `share issue`: who may hold shares, and who gets them."""
 
+import re
 from dataclasses import astuple, replace
 
 import pytest
@@ -59,6 +60,25 @@ def test_admit__twice__shows_the_terms_and_attests_again_only_to_renew(
     renewed = terminal.json(f"{line} --renew --days 700", kyc_provider)
     known = life.system.identity.attestationOf(holder)
     assert renewed["expiresAt"] == known.expiresAt == known.issuedAt + 700 * 86_400
+
+
+@pytest.mark.parametrize(
+    ("code", "warnings"),
+    [
+        ("0x", []),
+        # This code reverts, and the next returns its address for any call, such as `token0()`.
+        ("0x5f5ffd", ["is a contract"]),
+        ("0x305f5260205ff3", ["is a liquidity pool"]),
+    ],
+)
+def test_admit__contract__warns_and_admits(terminal, life, kyc_provider, code, warnings):
+    wallet = "0x" + "12" * 20
+    chain.provider.make_request("anvil_setCode", [wallet, code])
+
+    said = terminal.run(f"investor admit --wallet {wallet} {PERSON}", kyc_provider).stderr
+
+    assert re.findall(rf"Warning: {wallet} ([^.]+)", said) == warnings
+    assert life.system.identity.canReceive(wallet)
 
 
 def test_admit__not_a_provider__is_refused_before_signing(terminal, holder, attacker):

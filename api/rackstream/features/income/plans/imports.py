@@ -139,7 +139,9 @@ def _largest(due: dict[Line, int]) -> list[tuple[str, str]]:
 async def _advance_warnings(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:
     """Suggest prepaying the largest lines for the future. A later import sees them as paid."""
     now = await platform.now()
-    ahead = [line for line, usd6 in due.items() if is_far_ahead(usd6, line.days, now)]
+    # A top-up cannot be prepaid: its reference is used.
+    new = (line for line, usd6 in due.items() if usd6 == line.usd6)
+    ahead = [line for line in new if is_far_ahead(line.usd6, line.days, now)]
     return [
         suggest_prepaying(
             platform, cluster_id, usd6=due[line], days=line.days, reference=_reference_of(line)

@@ -1,0 +1,82 @@
+"""Accrued income, against a cluster that earns $100 an hour, costs $20, and has 1,000 shares."""
+
+import pytest
+
+from rackstream.domain.revenue.accrued_income import Deductions, accrued_income
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+
+USD, DAY, FIRST = 10**6, 24, 480_000
+PRICE = 100 * USD
+
+
+def invoices(every, now, *, is_dated=True, lag=0):
+    return [
+        Payment(
+            end + lag,
+            "operator",
+            100 * USD * every,
+            Source.OUTSIDE,
+            period=range(end - every, end) if is_dated else None,
+        )
+        for end in range(FIRST + every, now - lag + 1, every)
+    ]
+
+
+def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_room=0):
+    deductions = Deductions(
+        owed_usd6=20 * USD * unpaid_hours, reserve_bps=1_000, reserve_room_usd6=reserve_room * USD
+    )
+    return accrued_income(
+        payments,
+        range(FIRST, now),
+        supply=1_000 * USD,
+        streaming_usd6=streaming * USD,
+        waiting_usd6=waiting * USD,
+        deductions=deductions,
+    )
+
+
+@pytest.mark.parametrize(("is_dated", "lag"), [(True, 0), (True, 10 * DAY), (False, 0)])
+@pytest.mark.parametrize("every", [28 * DAY, 30 * DAY])
+def test_accrued_income__monthly_invoices__is_the_truth_on_every_day(every, is_dated, lag):
+    for now in range(FIRST + every + lag, FIRST + 150 * DAY, DAY):
+        hours = (now - lag - FIRST) % every + lag
+        found = accrued(invoices(every, now, is_dated=is_dated, lag=lag), now, unpaid_hours=hours)
+
+        assert found.uninvoiced_usd6 == pytest.approx(80 * USD * hours // 1_000, abs=1)
+        assert found.is_material(PRICE) or hours <= 7 * DAY
+
+
+@pytest.mark.parametrize(("every", "lag"), [(1, 0), (DAY, 0), (DAY, 2 * DAY)])
+def test_is_material__steady_income__never_even_at_a_low_price(every, lag):
+    for now in range(FIRST + every + lag, FIRST + 40 * DAY, 7):
+        found = accrued(invoices(every, now, lag=lag), now, streaming=80 * 28, waiting=100 * every)
+        assert not found.is_material(USD)
+
+
+def test_accrued_income__invoice_is_paid_and_distributed__stays_material_until_it_has_streamed():
+    now = FIRST + 60 * DAY
+    paid = invoices(30 * DAY, now)
+    waiting = accrued(paid, now, unpaid_hours=720, waiting=72_000, reserve_room=1_000)
+
+    assert (waiting.waiting_usd6, waiting.uninvoiced_usd6) == (56_600_000, 0)
+    assert waiting.is_material(PRICE)
+    assert not waiting.is_material(20_000 * USD)
+    assert accrued(paid, now + 20, streaming=9_000).is_material(PRICE)
+    assert not accrued(paid, now + 2 * DAY, unpaid_hours=48).is_material(PRICE)
+
+
+@pytest.mark.parametrize("hours_ago", [1, 500])
+def test_accrued_income__a_stranger_pays_a_dollar__changes_nothing(hours_ago):
+    now = FIRST + 85 * DAY
+    paid = invoices(30 * DAY, now)
+    period = range(now - hours_ago - 1, now - hours_ago)
+    found = accrued([*paid, Payment(now, "stranger", USD, Source.OUTSIDE, period=period)], now)
+
+    assert found.uninvoiced_usd6 == pytest.approx(accrued(paid, now).uninvoiced_usd6, rel=0.001)
+    assert found.invoiced_until == FIRST + 60 * DAY
+
+
+def test_accrued_income__the_customer_has_left__expects_nothing():
+    paid = invoices(30 * DAY, FIRST + 90 * DAY)
+    assert accrued(paid, FIRST + 156 * DAY).total_usd6 == 0

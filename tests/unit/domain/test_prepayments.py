@@ -1,0 +1,69 @@
+"""The hours that releases pay for, and how the readers of income count them."""
+
+import random
+from dataclasses import replace
+from itertools import pairwise
+
+import pytest
+
+from rackstream.domain.revenue.income_check import income_days
+from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
+from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source
+from rackstream.domain.revenue.sales import reconcile
+from tests.unit.domain.test_income_sources import DAY, NOW, USD, line, sources
+
+HOUR = 3_600
+FIRST = NOW - 100 * DAY
+YEAR = Prepayment(
+    number=1,
+    payer="customer",
+    ref=bytes(32),
+    amount_usd6=360 * DAY * USD,
+    starts_at=FIRST * HOUR,
+    ends_at=(FIRST + 360 * DAY) * HOUR,
+    deposited_at=FIRST * HOUR,
+    refund_to=None,
+)
+"""It earns a dollar an hour."""
+
+
+def releases(epochs):
+    for before, epoch in pairwise([FIRST, *epochs]):
+        total = YEAR.earned_down_usd6(epoch * HOUR)
+        usd6 = total - YEAR.earned_down_usd6(before * HOUR)
+        period = YEAR.epochs_of(usd6=usd6, total_usd6=total, at=epoch * HOUR)
+        yield Payment(epoch, "customer", usd6, Source.OUTSIDE, 0, True, period, prepaid_in=FIRST)
+
+
+@pytest.mark.parametrize("count", [0, 3, 100, 2_000])
+def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(count):
+    epochs = sorted(random.Random(count).sample(range(FIRST + 1, NOW), count))
+    paid = list(releases([*epochs, NOW]))
+
+    sales = reconcile(range(FIRST // DAY, NOW // DAY), paid, [], [])
+    assert [row.income_usd6 for row in sales.rows] == [DAY * USD] * 100
+    assert (sources(*paid).outside_rate_usd6, sources(*paid).payers) == (720 * USD, 1)
+    month = income_days(FIRST, NOW, [], paid)[30:60]
+    assert sum(day.received_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
+    assert sum(day.arrived_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
+
+
+def test_income_sources__releases_beside_monthly_invoices__has_the_rate_of_both():
+    paid = releases(range(FIRST + DAY, NOW + 1, DAY))
+    assert sources(*paid, line(300, -55, 30, paid_on=-25)).outside_rate_usd6 == 1_020 * USD
+
+
+def test_income_sources__relation_ends_after_the_deposit__its_releases_stay_related():
+    found = sources(*releases([NOW]), relations=[Relation("customer", 0, FIRST)])
+    assert (found.related_usd6, found.outside_rate_usd6) == (2_400 * USD, 0)
+
+
+def test_epochs_of__the_rest_after_a_sale__is_not_in_the_future():
+    hours = YEAR.epochs_of(usd6=260 * DAY * USD, total_usd6=YEAR.amount_usd6, at=NOW * HOUR)
+    assert hours == range(NOW, NOW + 1)
+
+
+def test_ends_at__a_small_prepayment_for_later__does_not_move_it():
+    large = replace(YEAR, amount_usd6=10**6 * USD)
+    small = replace(YEAR, amount_usd6=100 * USD, ends_at=2 * YEAR.ends_at)
+    assert Prepaid([small, large], NOW * HOUR).ends_at == YEAR.ends_at

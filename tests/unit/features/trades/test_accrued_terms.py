@@ -1,0 +1,45 @@
+"""A month's invoice goes to whoever holds the shares in the next day, and traders are told."""
+
+import re
+
+import pytest
+
+from tests.support.owners import days_later, deployment, get, life  # noqa: F401
+from tests.support.scenario import SHARE, USD
+
+# ruff: noqa: F811
+
+
+def test_trade__monthly_invoice__is_announced_before_and_after_its_payment(
+    terminal, life, get, holder, other_holder, customer
+):
+    def term(line, account):
+        terms = terminal.json(f"{line} --dry-run", account)["terms"]
+        return next(term for term in terms if "Accrued income" in term)
+
+    def notices():
+        found = get(f"/v1/portfolio/{holder}/notices")[0].json()["notices"]
+        return [notice["text"] for notice in found if notice["kind"] == "accrued-income"]
+
+    def pay_month():
+        terminal.ok("income pay 1 --dollars 30000", customer)
+        return int(terminal.json("income distribute 1")["holdersUsd6"]) / USD / 1_000
+
+    life.attest(holder, other_holder)
+    life.live_cluster([holder], [1_000 * SHARE])
+    life.give_usd(customer, 60_000 * USD)
+    life.give_usd(other_holder, 1_000 * USD)
+    days_later(30)
+    pay_month()
+    days_later(3)
+    terminal.ok("trade sell 1 --shares 100 --price 100 --hours 720", holder)
+    assert notices() == []
+
+    days_later(27)
+    warning = term("trade sell 1 --shares 5 --price 101", holder)
+    estimate = float(re.match(r"Warning: .* an estimated \$([\d.]+) is not paid yet", warning)[1])
+    assert "is not paid yet" in notices()[0]
+
+    assert pay_month() == pytest.approx(estimate, rel=0.01)
+    assert "is still streaming" in notices()[0]
+    assert re.match("Caution: .* is still streaming", term("trade buy 1 --shares 5", other_holder))

@@ -1,0 +1,47 @@
+"""Reporters were absent for 25 days after a cluster went live, and its GPUs worked throughout."""
+
+from ape import chain
+
+from rackstream.domain.signing.eip712 import oracle_domain
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.reporters.tasks import FinalizeTasks
+from rackstream.features.shortcuts.bulk_reports import BulkReports
+from tests.support.borrowing import offer_and_borrow
+from tests.support.oracle import let_name_reporters, reporter_keys
+from tests.support.owners import days_later, deployment, keep, life  # noqa: F401
+from tests.support.recorded import record, records  # noqa: F401
+
+# ruff: noqa: F811
+
+DAYS = 25
+
+
+def test_finalize__a_long_backlog__records_the_acceptance_before_it_is_too_late(
+    life, keep, admin, oracle_admin, issuer, newcomer, transfer_agent, relayer, holder
+):
+    oracle = life.system.oracle
+    (key,) = reporter_keys(1)
+    let_name_reporters(life.system, oracle_admin, admin)
+    oracle.setReporters([key.address], sender=oracle_admin)
+    oracle.setDisputeWindow(3_600, sender=oracle_admin)
+    life.attest(holder)
+    offered = offer_and_borrow(life, issuer, newcomer, transfer_agent, relayer)
+    offered.sell([holder], [1_500])
+    gpus = offered.raised.vehicle.hardware().plannedGpus
+    days_later(DAYS + 1)
+    domain = oracle_domain(chain.chain_id, oracle.address)
+    reports = BulkReports(domain, Signer(bytes(key.key)), oracle.reporterSetId())
+    day = [[ClusterFigures(1, 0, gpus * 3_600, gpus * 3_600, 0, 0)]] * 24
+    for _ in range(DAYS):
+        code = reports.creation_code(oracle.nextEpoch(1), day)
+        relayer.call(
+            chain.provider.network.ecosystem.create_transaction(data=code, sender=relayer.address)
+        )
+    days_later(1)
+
+    sent = [kind for _ in range(DAYS) for kind in keep(FinalizeTasks)[0]]
+
+    assert sent.count("accept") == 1
+    assert offered.raised.vehicle.hardware().acceptedGpus == gpus
+    assert oracle.reading(1).epoch == oracle.nextEpoch(1) - 1
