@@ -36,7 +36,6 @@ from rackstream.service.web.application import make_app
 from rackstream.service.web.direct_routes import post_directly
 from rackstream.service.web.rate_limit import Allowance, RateLimit
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
-from rackstream.settings.gateway import DEFAULT_BODY_BUDGET_MIB
 
 _DESCRIPTION: Final = """
 Inference with OpenAI's and Anthropic's protocols.
@@ -82,10 +81,11 @@ def create_app(
     unpaid_per_second: int,
     cors_origins: Sequence[str] = (),
     *,
-    body_budget_mib: int = DEFAULT_BODY_BUDGET_MIB,
+    body_budget_mib: int | None = None,
 ) -> FastAPI:
     """Create the web application. `unpaid_per_second` limits each client IP's unpaid requests; 0
-    means no limit. Browsers may call the gateway from pages at `cors_origins`."""
+    means no limit. Browsers may call the gateway from pages at `cors_origins`. `body_budget_mib`
+    limits the total size of the requests in progress."""
     app = make_app(
         title="Rackstream gateway",
         summary="Pay-per-request inference in stablecoin.",
@@ -113,7 +113,8 @@ def create_app(
         )
     if gateway.membership is not None:
         app.add_middleware(Forwarding, membership=gateway.membership)
-    app.add_middleware(BodyBudget, max_bytes=body_budget_mib * 1024**2)
+    if body_budget_mib is not None:
+        app.add_middleware(BodyBudget, max_bytes=body_budget_mib * 1024**2)
     if cors_origins:
         # Added last, so that the rate limiter's responses get CORS headers and preflight requests
         # bypass it. Clients of OpenAI and x402 add many request headers. Allowing all of them is

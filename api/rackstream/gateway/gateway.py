@@ -34,19 +34,19 @@ from rackstream.gateway.group.membership import Membership
 from rackstream.gateway.group.peers import Peers
 from rackstream.gateway.group.reports import Reports
 from rackstream.gateway.inference.cache_salts import CacheSalts
-from rackstream.gateway.inference.cluster_monitor import (
+from rackstream.gateway.inference.fleet import Fleet
+from rackstream.gateway.inference.fleet_watcher import FleetWatcher
+from rackstream.gateway.inference.image_check import ImageCheck
+from rackstream.gateway.inference.model_info import ModelInfo
+from rackstream.gateway.inference.monitors.cluster_monitor import (
     ClusterMonitor,
     require_registered,
     require_stated,
 )
-from rackstream.gateway.inference.fleet import Fleet
-from rackstream.gateway.inference.fleet_watcher import FleetWatcher
-from rackstream.gateway.inference.image_check import ImageCheck
-from rackstream.gateway.inference.lease_monitor import LeaseMonitor
-from rackstream.gateway.inference.model_info import ModelInfo
+from rackstream.gateway.inference.monitors.lease_monitor import LeaseMonitor
+from rackstream.gateway.inference.monitors.server_monitor import SILENT_SECONDS, ServerMonitor
 from rackstream.gateway.inference.paid_request import PaidInference
 from rackstream.gateway.inference.router import Router
-from rackstream.gateway.inference.server_monitor import SILENT_SECONDS, ServerMonitor
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import ServerState, Upstreams
 from rackstream.gateway.metrics import Metrics

@@ -13,8 +13,6 @@ from rackstream.errors import Malformed
 from rackstream.settings.common import BookkeepingSettings, Origins, comma_separated, variables
 from rackstream.types import Address
 
-DEFAULT_BODY_BUDGET_MIB: Final = 1_024
-
 _ETHER_CHAINS: Final = frozenset({1, 10, 8_453, 42_161})
 """The chain ids of Ethereum, Optimism, Base and Arbitrum, where gas costs real ether."""
 
@@ -123,7 +121,7 @@ class GatewaySettings(BookkeepingSettings):
     queue_s: float = Field(300.0, gt=0, le=540)
     """The maximum time that a request waits in the queue for a model server, in seconds."""
 
-    body_budget_mib: int = Field(DEFAULT_BODY_BUDGET_MIB, ge=128, le=1_048_576)
+    body_budget_mib: int = Field(1_024, ge=128, le=1_048_576)
     """The total size of the requests that one process holds at once, in MiB. Further requests get
     status 503. The process needs several times as much memory: see "Memory" in the gateway's
     guide."""

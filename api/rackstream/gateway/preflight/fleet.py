@@ -30,15 +30,15 @@ from rackstream.features.payments.model_servers import (
     probe_kind,
     read_report,
 )
-from rackstream.gateway.inference.cluster_monitor import (
+from rackstream.gateway.inference.fleet import Fleet, ServedModel
+from rackstream.gateway.inference.metering import MESSAGE_TOKENS, TEMPLATE_TOKENS
+from rackstream.gateway.inference.monitors.cluster_monitor import (
     RELIABLE_BPS,
     ClusterMonitor,
     require_registered,
     require_stated,
 )
-from rackstream.gateway.inference.fleet import Fleet, ServedModel
-from rackstream.gateway.inference.lease_monitor import LeaseMonitor
-from rackstream.gateway.inference.metering import MESSAGE_TOKENS, TEMPLATE_TOKENS
+from rackstream.gateway.inference.monitors.lease_monitor import LeaseMonitor
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
 from rackstream.types import ClusterId
 

@@ -10,13 +10,13 @@ import httpx
 
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.income_check import Result
+from rackstream.domain.revenue.track_record import is_down
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import RackstreamError
 from rackstream.features.income.check import describe_check
 from rackstream.features.income.reader import newest_block
-from rackstream.features.notices.messages import is_down
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import coins, percent, utc
 from rackstream.hosting import gas

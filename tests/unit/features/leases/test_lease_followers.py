@@ -23,7 +23,7 @@ from rackstream.errors import ChainUnavailable
 from rackstream.features.leases import plans
 from rackstream.features.leases.reader.book import LeaseReader, read_book
 from rackstream.features.leases.tasks import LeaseTasks
-from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
+from rackstream.gateway.inference.monitors.lease_monitor import DRAIN_SECONDS, LeaseMonitor
 from tests.support.enforcement import ALL, REFERENCE, attest_replacement
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain

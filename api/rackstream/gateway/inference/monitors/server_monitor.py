@@ -29,8 +29,8 @@ from rackstream.features.payments.model_servers import Kind, Software, probe
 from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import ModelInfo
-from rackstream.gateway.inference.model_monitor import ModelMonitor
-from rackstream.gateway.inference.progress import Progress
+from rackstream.gateway.inference.monitors.model_monitor import ModelMonitor
+from rackstream.gateway.inference.monitors.progress import Progress
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import Reply, ServerState, Upstream, Upstreams
 

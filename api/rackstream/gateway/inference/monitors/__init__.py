@@ -1,0 +1,1 @@
+"""Follows the state of clusters, leases, servers and models in the background."""
