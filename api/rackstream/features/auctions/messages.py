@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.domain.revenue.waiting_money import WaitingMoney
 from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
-from rackstream.features.auctions.waiting import MIN_USD6
+from rackstream.features.auctions.waiting import MIN_USD6, WaitingMoney
 from rackstream.features.loans.reader.vehicles import PriceDivision
 from rackstream.features.prepayments.messages import describe_for_bidder
 from rackstream.formatting import UNIT, add_up_in_cents, at_least, dollars, price, utc

@@ -18,7 +18,6 @@ from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, WaterfallState
-from rackstream.domain.revenue.waiting_money import WaitingMoney
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.income.plans.waterfall import distribution_step
@@ -40,6 +39,41 @@ def cure_usd6(loan: LoanReading, now: int, paid_usd6: int = 0) -> int:
     grace = loan.state.terms.grace_seconds
     usd6 = loan.service.cure_up(loan.debt_usd6 - paid_usd6, now, grace, SECONDS_A_DAY)
     return usd6 + -usd6 % UNIT
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WaitingMoney:
+    """Undistributed money, by where it waits. Anybody can move all but `recent_rent_usd6`.
+
+    Attributes:
+        rent_usd6: Rent that is settled but not passed on, or overdue for settlement.
+        recent_rent_usd6: Rent of past hours whose settlement still needs the reporters.
+        costs_usd6: The unpaid running cost, which this money pays first.
+    """
+
+    rent_usd6: int = 0
+    recent_rent_usd6: int = 0
+    prepaid_usd6: int = 0
+    stuck_usd6: int = 0
+    undistributed_usd6: int = 0
+    costs_usd6: int = 0
+
+    @property
+    def movable_usd6(self) -> int:
+        return self.rent_usd6 + self.prepaid_usd6 + self.stuck_usd6 + self.undistributed_usd6
+
+    @property
+    def total_usd6(self) -> int:
+        return self.movable_usd6 + self.recent_rent_usd6
+
+    def for_loans(self, arrears_usd6: Sequence[int], usd6: int) -> list[int]:
+        """Divide `usd6` of this money among loans with these arrears, the most senior first."""
+        left_usd6 = max(usd6 - self.costs_usd6, 0)
+        parts = []
+        for owed_usd6 in arrears_usd6:
+            parts.append(min(left_usd6, owed_usd6))
+            left_usd6 -= parts[-1]
+        return parts
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
