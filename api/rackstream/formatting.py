@@ -95,6 +95,8 @@ def fine_dollars(usd6: Fraction, decimals: int = 15) -> str:
 def small_dollars(usd6: Fraction | int) -> str:
     """Format a part of a payment, rounded down to six decimals or to three significant digits,
     whichever is finer: $1.25, $0.0000939."""
+    if 0 < usd6 < 1:
+        return "less than $0.000001"
     decimals = 6
     while 0 < usd6 * 10**decimals < 100 * UNIT:
         decimals += 1

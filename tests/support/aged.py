@@ -16,8 +16,11 @@ from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import NamedTuple
+from unittest.mock import patch
 
 import rackstream
+from rackstream.chain import log_reader
+from rackstream.chain.abi import contract_abi
 
 USD = 10**6
 HOUR = timedelta(hours=1)
@@ -161,7 +164,7 @@ class Aged:
         platform = self.platform
         for who in (ALICE, BOB, CAROL, DAN, MAKER, EVE):
             platform.fund(who, 500_000)
-        hardware = {"gpus": GPUS, "model": "H100"}
+        hardware = {"gpus": GPUS, "model": "H100", "spec": {"region": "eu-north-1"}}
         holders = {ALICE: 500, CAROL: 200, MAKER: 1_500}
         loan = {"lender": LENDER, "dollars": 60_000, "rate": "10%", "months": 48}
         terms = {"holders": holders, "share_price": 100, "loans": [loan], "forecast": FORECAST}
@@ -173,6 +176,8 @@ class Aged:
             platform.create_cluster(name, symbol, **hardware, holders=holders).send()
             self.trade(ALICE, symbol, 100, 100)
         self.trade(BOB, "DAY", 100, 100)
+        # The other two are measured from the next hour on.
+        platform.report_hour("FIN", uptime=0.99, utilisation=0)
 
     def _deal(self):
         if self.month == 5:
@@ -204,6 +209,23 @@ def aged_platform(months):
         aged = Aged(platform)
         aged.live_until(months)
         yield aged
+
+
+@contextmanager
+def counted_reports():
+    """Collect the hourly reports that this process gets from a node."""
+    topic = contract_abi("MetricsOracle").events["FiguresFinal"].topic
+    decode = log_reader.decode_log
+    reports = []
+
+    def counting(entry):
+        log = decode(entry)
+        if log.topics[0] == topic:
+            reports.append(log)
+        return log
+
+    with patch.object(log_reader, "decode_log", counting):
+        yield reports
 
 
 def serve():

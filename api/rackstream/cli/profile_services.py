@@ -13,7 +13,7 @@ from rackstream.chain.signer import KeySigner
 from rackstream.features.platform.joining import reporter_urls
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.accounts import find_signer
-from rackstream.kit.cli.connection import Connection, choose_connection, record_folder
+from rackstream.kit.cli.connection import Connection, chain_id_of, choose_connection, record_folder
 
 
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
@@ -26,13 +26,26 @@ def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[s
     parser.add_argument("--profile")
     if service == "statement":
         parser.add_argument("--account")
+        parser.add_argument("--rpc-url")
+        parser.add_argument("--deployments")
     given, rest = parser.parse_known_args(arguments)
     account = getattr(given, "account", None)
+    rpc_url = getattr(given, "rpc_url", None)
+    deployments = getattr(given, "deployments", None)
     keywords = {}
     asks_for_help = not {"-h", "--help"}.isdisjoint(rest)
-    if given.profile or (_follows_current_profile(service) and not asks_for_help):
+    if (
+        given.profile
+        or rpc_url
+        or deployments
+        or (_follows_current_profile(service) and not asks_for_help)
+    ):
         connection = choose_connection(
-            profile=given.profile, rpc_url=None, network=None, deployments=None, account=account
+            profile=given.profile,
+            rpc_url=rpc_url,
+            network=None,
+            deployments=deployments,
+            account=account,
         )
         _export_chain(service, connection)
         account = connection.account
@@ -59,10 +72,10 @@ def _follows_current_profile(service: str) -> bool:
 
 def _export_chain(service: str, connection: Connection) -> None:
     """Set the environment variables from which the service reads its chain."""
-    assert connection.chain_id is not None, "a profile has one"
-    folder = asyncio.run(record_folder(connection, connection.chain_id, _warn))
+    chain_id = connection.chain_id or asyncio.run(chain_id_of(connection.urls))
+    folder = asyncio.run(record_folder(connection, chain_id, _warn))
     urls = connection.urls[:1] if service == "client" else connection.urls
-    os.environ[_variable(service, "CHAIN_ID")] = str(connection.chain_id)
+    os.environ[_variable(service, "CHAIN_ID")] = str(chain_id)
     os.environ[_variable(service, "RPC_URL")] = ",".join(urls)
     os.environ[_variable(service, "DEPLOYMENTS_DIR")] = str(folder)
 

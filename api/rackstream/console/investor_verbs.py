@@ -239,11 +239,12 @@ class InvestorConsole(VerbConsole):
         file: str | Path | None = None,
         currency: str | None = None,
         rates: str | Path | None = None,
+        **days: Any,
     ) -> object:
         if isinstance(who, int) and year is None:
             who, year = None, who
         return self._reading().statement(
-            year, self._address(who), zone=zone, file=file, currency=currency, rates=rates
+            year, self._address(who), zone=zone, file=file, currency=currency, rates=rates, **days
         )
 
     @declare_verb("sweep(1)")

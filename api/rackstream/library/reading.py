@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import tzinfo
+from datetime import date, tzinfo
 from typing import Concatenate, ParamSpec
 
 from rackstream.features.auctions import commands as auctions
@@ -252,12 +252,15 @@ class ReadingVerbs:
         found = self._runner.read(pledges.list_pledges, optional(values.address, "owner", owner))
         return Rows(results.Pledge, found.rows("pledges"))
 
+    @statements.accepts_owner_first
     @keywords(path="file")
     def statement(
         self,
-        year: Count | None = None,
-        owner: AccountName | None = None,
+        year: Count | AccountName | None = None,
+        owner: AccountName | Count | None = None,
         *,
+        first_day: str | date | None = None,
+        last_day: str | date | None = None,
         zone: str | tzinfo = "UTC",
         file: File | None = None,
         currency: str | None = None,
@@ -265,18 +268,17 @@ class ReadingVerbs:
     ) -> results.Statement:
         """An account's income and payouts in a year (default: the chain's), by month.
 
+        The owner may come first. For a tax year, pass `first_day` and `last_day` instead of a year.
         Pass `file` (.xlsx, .csv or .json) to also save the daily figures, and `zone` for the time
         zone of the days. `currency` and `rates` are as in `portfolio`.
         """
-        is_account = hasattr(year, "address") or str(year).startswith(("0x", "TEST::"))
-        if is_account and owner is None:
-            owner = values.address("owner", year)
-            year = None
         holder = optional(values.address, "owner", owner)
         found = self._runner.read(
             statements.show,
             owner=holder,
             year=optional(values.count, "year", year),
+            first_day=optional(values.text, "first_day", first_day),
+            last_day=optional(values.text, "last_day", last_day),
             zone=values.text("zone", zone),
             path=optional(values.file, "file", file),
             currency=optional(values.text, "currency", currency),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Annotated, Any, Final, Generic, Self, TypeVar
 
@@ -27,6 +27,7 @@ from rackstream.features.outlooks.schemas import DeliveryAnswer, OutlookAnswer, 
 from rackstream.features.parties.schemas import ListedParty
 from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
 from rackstream.features.portfolios.schemas import (
+    AnnualReturnAnswer,
     ListedEntry,
     ListedPosition,
     PositionAmounts,
@@ -53,7 +54,7 @@ _NUMBERS_AS_TEXT: Final = {
     "shares": Decimal,
     "amount": Decimal,
 }
-_TIMES_AS_TEXT: Final = ("start", "day", "rate_day", "paid_at", "traded_at")
+_TIMES_AS_TEXT: Final = ("start", "day", "rate_day", "paid_at", "traded_at", "moved_at")
 
 
 @dataclass(frozen=True)
@@ -109,6 +110,8 @@ class JsonRow(dict[str, Any]):
         for name, value in self.items():
             if isinstance(value, str) and name in _NUMBERS_AS_TEXT:
                 columns[name] = _NUMBERS_AS_TEXT[name](value)
+            elif isinstance(value, str) and name.endswith(("_usd", "_shares")):
+                columns[name] = Decimal(value)
             elif isinstance(value, str) and name in _TIMES_AS_TEXT:
                 moment = datetime.fromisoformat(value)
                 zone = moment.tzinfo or UTC
@@ -290,6 +293,7 @@ class Portfolio(Balance, PortfolioAnswer):
     valuation: ValuationAnswer
     notices: list[ListedNotice]
     total: PositionAmounts
+    annual_return: AnnualReturnAnswer
     positions: list[Position]
     trades: list[ListedEntry]
     leases: list[ListedLease]
@@ -307,23 +311,31 @@ class Pledge(Row):
     payee: str | None
 
 
+_StatementRow = Annotated[dict[str, Any], AfterValidator(lambda row: JsonRow(row))]
+
+
 class StatementPart(Model):
     """One table of a statement, and its sum."""
 
     usd6: int
-    rows: list[Annotated[dict[str, Any], AfterValidator(lambda row: JsonRow(row))]]
+    rows: list[_StatementRow]
 
 
 class Statement(Result):
-    """An account's income and payouts in one year."""
+    """An account's income and payouts in one period."""
 
     holder: str
     year: int
+    first_day: date
+    last_day: date
     zone: str
     earned: StatementPart
     paid: StatementPart
     interest_paid: StatementPart
     trades: StatementPart
+    transfers: list[_StatementRow]
+    balances: list[_StatementRow]
+    months: list[_StatementRow]
 
 
 class Leases(Result):

@@ -2,28 +2,58 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import wraps
 from pathlib import Path
+from typing import Any, ParamSpec, TypeVar
 
 from rich.table import Table
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
+from rackstream.formatting import cents, shares
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.kit.cli.tables import money, numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
-from rackstream.statement.income_statement import IncomeStatement, Year, parse_zone
+from rackstream.statement.income_statement import IncomeStatement, parse_period, parse_zone
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
 
+_Parameters = ParamSpec("_Parameters")
+_Value = TypeVar("_Value")
 
-async def read(platform: Platform, owner: Address, year: int, zone: str) -> IncomeStatement:
-    """Read a statement. Raises Malformed, OutOfRange and the errors of `StatementReader.read`."""
-    return await StatementReader(platform).read(owner, Year(year, parse_zone(zone)))
+
+def accepts_owner_first(method: Callable[_Parameters, _Value]) -> Callable[_Parameters, _Value]:
+    """Let a method of `(year, owner)` take the owner first, as the console's verb does."""
+
+    @wraps(method)
+    def reordered(*arguments: Any, **named: Any) -> _Value:
+        client, *given = arguments
+        first = given[0] if given else None
+        is_account = hasattr(first, "address") or str(first).startswith(("0x", "TEST::"))
+        if is_account and named.get("owner") is None:
+            named["owner"] = given.pop(0)
+        arguments = client, *given
+        return method(*arguments, **named)
+
+    return reordered
+
+
+async def read(
+    platform: Platform,
+    owner: Address,
+    year: int | None,
+    zone: str,
+    days: tuple[str | None, str | None] = (None, None),
+) -> IncomeStatement:
+    """Read the statement of a year, or between two days. The default is the chain's year."""
+    if year is None and not any(days):
+        year = datetime.fromtimestamp(await platform.now(), parse_zone(zone)).year
+    return await StatementReader(platform).read(owner, parse_period(year, *days, zone))
 
 
 async def _show(
@@ -34,15 +64,16 @@ async def _show(
     path: Path | None,
     currency: str | None,
     rates: Sequence[Path],
+    first_day: str | None = None,
+    last_day: str | None = None,
 ) -> None:
     kind = None if path is None else kind_of(path)
     daily_rates = find_rates(currency, rates)
-    if year is None:
-        year = datetime.fromtimestamp(await run.platform.now(), parse_zone(zone)).year
-    found = await read(run.platform, owner=owner or run.address, year=year, zone=zone)
+    holder = owner or run.address
+    found = await read(run.platform, holder, year=year, zone=zone, days=(first_day, last_day))
     statement = replace(found, rates=daily_rates)
     notes = [statement.rate_note] if statement.rate_note else []
-    run.show(to_json(statement), table(statement), *notes)
+    run.show(to_json(statement), table(statement), *_balances(statement), *notes)
     if path is not None and kind is not None:
         files = write(statement, kind, path)
         run.say(f"Written to {' and '.join(map(str, files))}")
@@ -59,20 +90,35 @@ def table(statement: IncomeStatement) -> Table:
         if not columns[title]:
             del columns[title]
 
-    def cells(month: int | None) -> Iterator[str]:
-        """Yield each column's total for a month, or for the year if `month` is None."""
+    def cells(month: str) -> Iterator[str]:
+        """Yield each column's total for a month, or for the period if `month` is empty."""
         for rows in columns.values():
-            amounts = [(day, usd6) for day, usd6 in rows if month is None or day.month == month]
-            cell = money(sum(usd6 for _, usd6 in amounts))
+            amounts = [(day, usd6) for day, usd6 in rows if str(day).startswith(month)]
+            cell = cents(sum(usd6 for _, usd6 in amounts))
             if rates:
                 cell += f"\n{rates.format(rates.total_down(amounts))}"
             yield cell
 
     shown = table_of(f"Income of {statement.holder}", f"month ({statement.zone})")
     numbers(shown, *columns)
-    months = {day.month for rows in columns.values() for day, _ in rows}
+    months = {f"{day:%Y-%m}" for rows in columns.values() for day, _ in rows}
     for month in sorted(months):
-        shown.add_row(f"{statement.year}-{month:02}", *cells(month))
+        shown.add_row(month, *cells(month))
     shown.add_section()
-    shown.add_row(str(statement.year), *cells(None))
+    shown.add_row(statement.period.name, *cells(""))
     return shown
+
+
+def _balances(statement: IncomeStatement) -> Iterator[Table]:
+    if not statement.balances:
+        return
+    shown = table_of("Shares and unclaimed income", "cluster")
+    numbers(shown, "opening\nshares", "closing\nshares")
+    numbers(shown, "opening\nunclaimed", "earned", "claimed", "closing\nunclaimed")
+    for row in statement.balances:
+        shown.add_row(
+            str(row.share.cluster_id),
+            *map(shares, (row.opening_units, row.closing_units)),
+            *map(cents, (row.opening_usd6, row.earned_usd6, row.claimed_usd6, row.closing_usd6)),
+        )
+    yield shown

@@ -1,4 +1,4 @@
-"""`rackstream statement`: writes what a holder earned in a year, and what was paid out.
+"""`rackstream statement`: writes what a holder earned in a period, and what was paid out.
 
 The exit status is 0 on success, and 2 for invalid settings or arguments. It is 1 if the chain
 cannot be read or the holder is unknown.
@@ -22,7 +22,7 @@ from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import StatementSettings
 from rackstream.statement.files import KINDS, kind_of, write, write_json
-from rackstream.statement.income_statement import IncomeStatement, Year, parse_zone
+from rackstream.statement.income_statement import IncomeStatement, Period, parse_period
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
 
@@ -31,7 +31,9 @@ def main() -> int:
     redact_libraries()
     parser = service_parser("statement", StatementSettings)
     parser.add_argument("--holder", required=True, help="the account's address")
-    parser.add_argument("--year", required=True, type=int, help="calendar year")
+    parser.add_argument("--year", type=int, help="calendar year")
+    parser.add_argument("--from", dest="first", metavar="DATE", help="first day, instead of --year")
+    parser.add_argument("--to", dest="last", metavar="DATE", help="last day, such as 2028-04-05")
     parser.add_argument("--zone", default="UTC", help="time zone of its days, e.g. Europe/Berlin")
     parser.add_argument("--format", choices=KINDS, help="default: xlsx, or as --out ends")
     parser.add_argument(
@@ -46,11 +48,11 @@ def main() -> int:
     settings = load_settings(parser, StatementSettings)
     try:
         holder = parse_address(arguments.holder, "holder")
-        year = Year(arguments.year, parse_zone(arguments.zone))
+        period = parse_period(arguments.year, arguments.first, arguments.last, arguments.zone)
         out: Path | None = arguments.out
         kind = arguments.format or ("xlsx" if out is None else kind_of(out))
         rates = find_rates(arguments.currency, arguments.rates or (), arguments.layout)
-        statement = replace(asyncio.run(_read(settings, holder, year)), rates=rates)
+        statement = replace(asyncio.run(_read(settings, holder, period)), rates=rates)
         _write(statement, kind, out)
     except (RackstreamError, OSError) as error:
         is_usage = isinstance(error, ConfigurationError | InvalidInput)
@@ -59,12 +61,12 @@ def main() -> int:
     return 0
 
 
-async def _read(settings: StatementSettings, holder: Address, year: Year) -> IncomeStatement:
+async def _read(settings: StatementSettings, holder: Address, period: Period) -> IncomeStatement:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     client = ChainClient(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
     try:
         await client.connect()
-        return await StatementReader(Platform(client, deployment)).read(holder, year)
+        return await StatementReader(Platform(client, deployment)).read(holder, period)
     finally:
         await client.close()
 
@@ -73,12 +75,16 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
     if kind == "json" and path is None:
         write_json(statement, sys.stdout)
         return
-    name = f"statement-{statement.year}-{statement.holder[:10]}.{kind}"
+    name = statement.period.file_name(statement.holder, kind)
     files = write(statement, kind, path or Path(name))
     interest = statement.interest_paid_usd6
     charged = f", {exact_dollars(interest)} of interest paid" if interest else ""
+    period = statement.period
+    days = f"{period.first} to {period.last}"
+    if statement.until == statement.block_at:
+        days = f"{period.name} until {statement.until:%Y-%m-%d %H:%M %Z}"
     print(
-        f"{statement.year} until {statement.block_at:%Y-%m-%d %H:%M %Z}:"
+        f"{days}:"
         f" {exact_dollars(statement.earned_usd6)} earned,"
         f" {exact_dollars(statement.paid_usd6)} paid out{charged}\n"
         f"written to {' and '.join(map(str, files))}"

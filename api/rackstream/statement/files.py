@@ -16,27 +16,20 @@ from decimal import Decimal
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
 
-from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
-from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.rates import MISSING
 from rackstream.formatting import csv_text
-from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Payout, Trade
+from rackstream.statement.income_statement import IncomeStatement, PaymentKind
+from rackstream.statement.tables import CONVERTED, Row, decimal, tables_of
 
 if TYPE_CHECKING:
     from openpyxl.worksheet.worksheet import Worksheet
 
-EARNED: Final = ("day", "cluster", "share", "source", "usd", "units")
 KINDS: Final = ("xlsx", "csv", "json")
-PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to", "transaction")
-TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
-"""The columns of the trades table. Outgoing shares and dollars are negative."""
 
-_OPTIONAL: Final = ("interest paid", "trades")
+_RECONCILING: Final = ("transfers", "balances", "months")
+_OPTIONAL: Final = ("interest paid", "trades", *_RECONCILING)
 """The tables that get a file or a sheet only if they have rows."""
-
-CONVERTED: Final = ("currency", "amount", "rate_day")
-"""The columns that are added to each table if the statement has a second currency."""
 
 _TITLES: Final = {
     "currency": "Currency",
@@ -54,6 +47,18 @@ _TITLES: Final = {
     "units": "Units of $0.000001",
     "paid_to": "Paid to",
     "transaction": "Transaction",
+    "moved_at": "Moved at",
+    "counterparty": "From or to",
+    "month": "Month",
+    "opening_shares": "Opening shares",
+    "traded_shares": "Bought less sold",
+    "transferred_shares": "Net transfers",
+    "closing_shares": "Closing shares",
+    "opening_unclaimed_usd": "Opening unclaimed, $",
+    "earned_usd": "Income earned, $",
+    "income_paid_usd": "Income paid, $",
+    "other_paid_usd": "Other payouts, $",
+    "closing_unclaimed_usd": "Closing unclaimed, $",
 }
 _WIDTHS: Final = {
     "amount": 24,
@@ -62,6 +67,8 @@ _WIDTHS: Final = {
     "shares": 20,
     "kind": 17,
     "paid_to": 52,
+    "counterparty": 52,
+    "moved_at": 20,
     "transaction": 76,
     "units": 20,
     "usd": 24,
@@ -71,88 +78,23 @@ _WIDTHS: Final = {
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
-_Row = Sequence[object]
-
-
-def earned_rows(statement: IncomeStatement) -> list[_Row]:
-    return [
-        (
-            day.day,
-            day.share.cluster_id,
-            day.share.symbol,
-            day.source.value,
-            *_money(day.amount_usd6),
-        )
-        for day in statement.earned
-    ]
-
-
-def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
-    return [
-        (
-            payout.at,
-            payout.share.cluster_id,
-            payout.share.symbol,
-            payout.kind.value,
-            *_money(payout.amount_usd6),
-            payout.paid_to,
-            to_hex(payout.tx_hash),
-        )
-        for payout in payments
-    ]
-
-
-def trade_rows(trades: Iterable[Trade]) -> list[_Row]:
-    return [
-        (
-            trade.at,
-            trade.entry.cluster_id,
-            trade.entry.kind.value,
-            _money(0 if trade.entry.kind is EntryKind.LOAN else trade.entry.units)[0],
-            *_money(trade.entry.usd6),
-            to_hex(trade.entry.tx_hash),
-        )
-        for trade in trades
-    ]
-
-
-def _tables(statement: IncomeStatement) -> dict[str, tuple[Sequence[str], list[_Row]]]:
-    """Build each table's columns and rows, keyed by the titles in `IncomeStatement.amounts`."""
-    tables: dict[str, tuple[Sequence[str], list[_Row]]] = {
-        "earned": (EARNED, earned_rows(statement)),
-        "paid out": (PAID, paid_rows(statement.paid)),
-        "interest paid": (PAID, paid_rows(statement.interest_paid)),
-        "trades": (TRADES, trade_rows(statement.trades)),
-    }
-    if rates := statement.rates:
-        for title, amounts in statement.amounts.items():
-            columns, rows = tables[title]
-            for index, (day, usd6) in enumerate(amounts):
-                rate = rates.on(day)
-                cells = (rate.convert_down(usd6), rate.day) if rate else (MISSING, MISSING)
-                rows[index] = (*rows[index], rates.currency, *cells)
-            tables[title] = (*columns, *CONVERTED), rows
-    return tables
-
-
-def _money(usd6: int) -> tuple[Decimal, int]:
-    return Decimal(usd6).scaleb(-6), usd6
-
-
 def to_json(statement: IncomeStatement) -> dict[str, Any]:
     """Encode the statement as JSON. Amounts are strings, as they can exceed JavaScript's
     integers."""
-    tables = _tables(statement)
+    tables = tables_of(statement)
     rates = statement.rates
 
-    def table(title: str) -> dict[str, object]:
+    def objects(title: str) -> list[dict[str, object]]:
         columns, rows = tables[title]
+        return [_object(columns, row) for row in rows]
+
+    def table(title: str) -> dict[str, object]:
         amounts = statement.amounts[title]
         found: dict[str, object] = {"usd6": str(sum(usd6 for _, usd6 in amounts))}
         if rates:
             total = rates.total_down(amounts)
             found["amount"] = None if total is None else _text(total)
-        return found | {"rows": [_object(columns, row) for row in rows]}
+        return found | {"rows": objects(title)}
 
     missing = [day.isoformat() for day in statement.days_without_rate]
     conversion = rates and {
@@ -167,17 +109,21 @@ def to_json(statement: IncomeStatement) -> dict[str, Any]:
         "zone": statement.zone,
         "chainId": statement.chain_id,
         "block": statement.block,
-        "until": statement.block_at.isoformat(),
+        "firstDay": statement.period.first.isoformat(),
+        "lastDay": statement.period.last.isoformat(),
+        "until": statement.until.isoformat(),
+        "madeAt": statement.block_at.isoformat(),
         **(conversion or {}),
         "earned": table("earned"),
         "paid": table("paid out"),
         "loanWallets": list(statement.loan_wallets),
         "interestPaid": table("interest paid"),
         "trades": table("trades"),
+        **{title: objects(title) for title in _RECONCILING},
     }
 
 
-def _object(columns: Sequence[str], row: _Row) -> dict[str, object]:
+def _object(columns: Sequence[str], row: Row) -> dict[str, object]:
     cells = dict(zip(columns, row, strict=True))
     missing = {name: None for name in CONVERTED if cells.get(name) == MISSING}
     texts = {name: value if name == "cluster" else _text(value) for name, value in cells.items()}
@@ -217,14 +163,11 @@ def write_json(statement: IncomeStatement, file: IO[str]) -> None:
 
 def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
     """Write the tables beside `path`: NAME-earned.csv, NAME-paid.csv and, if they have rows,
-    NAME-interest-paid.csv and NAME-trades.csv. Returns the files.
+    the others, such as NAME-trades.csv. Returns the files.
     """
     written = []
-    for title, (columns, rows) in _tables(statement).items():
+    for title, (columns, rows) in tables_of(statement, names_rate_source=True).items():
         kind = title.removesuffix(" out").replace(" ", "-")
-        if statement.rates:
-            columns = (*columns, "rate_source")
-            rows = [(*row, statement.rates.source) for row in rows]
         target = path.with_name(f"{path.stem}-{kind}.csv")
         # Do not leave the rows of an earlier statement in this file.
         if title in _OPTIONAL and not rows and not target.exists():
@@ -253,7 +196,7 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
     _fill(summary, (), _summary(statement))
     summary.column_dimensions["A"].width = 34
     summary.column_dimensions["B"].width = 52
-    for title, (columns, rows) in _tables(statement).items():
+    for title, (columns, rows) in tables_of(statement).items():
         if title in _OPTIONAL and not rows:
             continue
         sheet = workbook.create_sheet(title.capitalize())
@@ -280,28 +223,29 @@ def _lay_out(sheet: Worksheet) -> None:
     sheet.page_setup.orientation = "landscape"
 
 
-def _summary(statement: IncomeStatement) -> Iterable[_Row]:
-    until = statement.block_at
-    yield "Income statement", statement.year
+def _summary(statement: IncomeStatement) -> Iterable[Row]:
+    period = statement.period
+    span = "year" if period.is_year else "period"
+    yield "Income statement", statement.year if period.is_year else period.name
     yield "Holder", statement.holder
     for wallet in statement.wallets[1:]:
         yield "With the lost wallet", wallet
     for wallet in statement.loan_wallets:
         yield "With the loan wallet", wallet
     yield "Time zone", statement.zone
-    yield "Until", until
+    yield "Until", statement.until
     yield "Blockchain", f"chain {statement.chain_id}, block {statement.block}"
     yield ()
-    yield "Earned in the year (US dollars)", _money(statement.earned_usd6)[0]
-    yield "Paid out in the year (US dollars)", _money(statement.paid_usd6)[0]
+    yield f"Earned in the {span} (US dollars)", decimal(statement.earned_usd6)
+    yield f"Paid out in the {span} (US dollars)", decimal(statement.paid_usd6)
     yield ("Do not add the two: what was earned is paid out when it is claimed.",)
     yield ()
     for kind in PaymentKind:
         if paid := sum(row.amount_usd6 for row in statement.paid if row.kind is kind):
-            yield f"Paid out as {kind}", _money(paid)[0]
+            yield f"Paid out as {kind}", decimal(paid)
     if statement.interest_paid:
         yield ()
-        yield "Interest paid in the year (US dollars)", _money(statement.interest_paid_usd6)[0]
+        yield f"Interest paid in the {span} (US dollars)", decimal(statement.interest_paid_usd6)
     if statement.trades:
         yield ()
         yield ("Trades has purchases, sales and refunds, for gains. Its sales are also paid out.",)
@@ -310,12 +254,20 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
         for title, amounts in statement.amounts.items():
             if amounts:
                 total = rates.total_down(amounts)
-                label = f"{title.capitalize()} in the year ({rates.currency})"
+                label = f"{title.capitalize()} in the {span} ({rates.currency})"
                 yield label, MISSING if total is None else total
         yield (statement.rate_note,)
+    if balances := statement.balances:
+        yield ()
+        yield "Unclaimed income at the start", decimal(sum(row.opening_usd6 for row in balances))
+        yield "plus income earned", decimal(sum(row.earned_usd6 for row in balances))
+        yield "less income paid out", decimal(sum(row.claimed_usd6 for row in balances))
+        yield "Unclaimed income at the end", decimal(sum(row.closing_usd6 for row in balances))
+    yield ()
+    yield "Made on", statement.block_at
 
 
-def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[_Row]) -> None:
+def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[Row]) -> None:
     from openpyxl.styles import Font
     from openpyxl.utils import get_column_letter
 
@@ -324,7 +276,8 @@ def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[_Row]) -> Non
         for cell in sheet[1]:
             cell.font = Font(bold=True)
         for number, name in enumerate(columns, 1):
-            sheet.column_dimensions[get_column_letter(number)].width = _WIDTHS.get(name, 12)
+            width = _WIDTHS.get(name, max(len(_TITLES[name]) + 4, 12))
+            sheet.column_dimensions[get_column_letter(number)].width = width
     for row in rows:
         sheet.append([_cell(value) for value in row])
         for cell in sheet[sheet.max_row]:

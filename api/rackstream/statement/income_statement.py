@@ -1,4 +1,4 @@
-"""A holder's income statement for a year: what was earned, and what was paid out.
+"""A holder's income statement for a period: what was earned, and what was paid out.
 
 Income is earned by the second, and paid out when it is claimed. The tables of earnings and payouts
 therefore show the same money, and must not be added. A third table lists a borrower's interest.
@@ -16,15 +16,17 @@ from datetime import date, datetime, timedelta
 from enum import StrEnum
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rackstream.errors import Malformed, OutOfRange
+from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.earnings import Source
 from rackstream.features.portfolios.ledger import LedgerEntry
+from rackstream.features.portfolios.movements import Movement
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
 from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
 LAST_YEAR = 9_998
+MAX_DAYS = 20 * 366
 
 
 class PaymentKind(StrEnum):
@@ -77,13 +79,57 @@ class Trade:
 
     at: datetime
     entry: LedgerEntry
+    symbol: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Transfer:
+    """Shares that came or went without a price."""
+
+    at: datetime
+    share: Share
+    movement: Movement
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Balance:
+    """A holding's shares and unclaimed income at both ends of the period, and their changes."""
+
+    share: Share
+    opening_units: int
+    traded_units: int
+    transferred_units: int
+    opening_usd6: int
+    earned_usd6: int
+    claimed_usd6: int
+
+    @property
+    def closing_units(self) -> int:
+        return self.opening_units + self.traded_units + self.transferred_units
+
+    @property
+    def closing_usd6(self) -> int:
+        return self.opening_usd6 + self.earned_usd6 - self.claimed_usd6
+
+
+@dataclass(frozen=True, slots=True)
+class MonthTotal:
+    """The sums of one token's rows in a month, such as "2027-03"."""
+
+    month: str
+    share: Share
+    earned_usd6: int
+    income_paid_usd6: int
+    other_paid_usd6: int
 
 
 @dataclass(frozen=True, slots=True)
 class IncomeStatement:
-    """A holder's income, payouts and trades in one year, as of block `block`.
+    """A holder's income, payouts and trades in one period, as of block `block`.
 
     Attributes:
+        year: The year of the first day.
+        days: The first and the last day. The default is all of `year`.
         wallets: The holder's address, and those of lost wallets that it has replaced.
         block_at: The time of `block`.
         earned: The income earned, by day and then by cluster.
@@ -107,6 +153,20 @@ class IncomeStatement:
     interest_paid: Sequence[Payout] = ()
     rates: DailyRates | None = None
     trades: Sequence[Trade] = ()
+    days: tuple[date, date] | None = None
+    transfers: Sequence[Transfer] = ()
+    balances: Sequence[Balance] = ()
+    months: Sequence[MonthTotal] = ()
+
+    @property
+    def period(self) -> Period:
+        zone = ZoneInfo(self.zone)
+        return Period(*self.days, zone) if self.days else Year(self.year, zone)
+
+    @property
+    def until(self) -> datetime:
+        """The period's last second, or the block's time if the period is not over."""
+        return min(self.period.time(self.period.seconds[-1]), self.block_at)
 
     @property
     def amounts(self) -> dict[str, list[tuple[date, int]]]:
@@ -146,31 +206,86 @@ class IncomeStatement:
         return sum(payout.amount_usd6 for payout in self.interest_paid)
 
 
-@dataclass(frozen=True, slots=True)
-class Year:
-    """A calendar year in a time zone. Raises OutOfRange before FIRST_YEAR or after LAST_YEAR."""
+@dataclass(frozen=True)
+class Period:
+    """The days from `first` to `last`, inclusive, in a time zone. Raises InvalidInput."""
 
-    number: int
+    first: date
+    last: date
     zone: ZoneInfo
 
     def __post_init__(self) -> None:
-        if not FIRST_YEAR <= self.number <= LAST_YEAR:
-            raise OutOfRange("year", self.number, FIRST_YEAR, LAST_YEAR)
+        _check_year(self.first.year)
+        _check_year(self.last.year)
+        if self.last < self.first:
+            message = f"the last day, {self.last}, is before the first, {self.first}"
+            raise InvalidInput(message, value=str(self.last), limit=str(self.first))
+        if self._length > MAX_DAYS:
+            raise OutOfRange("the number of days", self._length, 1, MAX_DAYS)
+
+    @property
+    def _length(self) -> int:
+        return (self.last - self.first).days + 1
+
+    @property
+    def is_year(self) -> bool:
+        year = self.first.year
+        return (self.first, self.last) == (date(year, 1, 1), date(year, 12, 31))
+
+    @property
+    def name(self) -> str:
+        return str(self.first.year) if self.is_year else f"{self.first} to {self.last}"
+
+    @property
+    def seconds(self) -> range:
+        return range(self.begin_of(self.first), self.begin_of(self.last + timedelta(days=1)))
+
+    def file_name(self, holder: Address, kind: str) -> str:
+        return f"statement-{self.name.replace(' ', '-')}-{holder[:10]}.{kind}"
 
     def days(self) -> list[date]:
-        """Return every day of the year, followed by 1 January of the next year."""
-        first = date(self.number, 1, 1)
-        count = (date(self.number + 1, 1, 1) - first).days
-        return [first + timedelta(days=number) for number in range(count + 1)]
+        """Return every day of the period, followed by the next day."""
+        return [self.first + timedelta(days=number) for number in range(self._length + 1)]
 
     def begin_of(self, day: date) -> int:
         return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp())
 
     def contains(self, at: int) -> bool:
-        return self.time(at).year == self.number
+        return at in self.seconds
 
     def time(self, at: int) -> datetime:
         return datetime.fromtimestamp(at, self.zone)
+
+
+class Year(Period):
+    """A calendar year. Raises OutOfRange before FIRST_YEAR or after LAST_YEAR."""
+
+    def __init__(self, number: int, zone: ZoneInfo) -> None:
+        _check_year(number)
+        super().__init__(date(number, 1, 1), date(number, 12, 31), zone)
+
+
+def _check_year(number: int) -> None:
+    if not FIRST_YEAR <= number <= LAST_YEAR:
+        raise OutOfRange("year", number, FIRST_YEAR, LAST_YEAR)
+
+
+def parse_period(year: int | None, first: str | None, last: str | None, zone: str) -> Period:
+    """Choose a calendar year, or the days between two ISO dates. Raises InvalidInput."""
+    if year is not None and not (first or last):
+        return Year(year, parse_zone(zone))
+    if year is None and first and last:
+        return Period(
+            _parse_day("first day", first), _parse_day("last day", last), parse_zone(zone)
+        )
+    raise InvalidInput("a statement needs either a year, or both a first and a last day")
+
+
+def _parse_day(field: str, text: str) -> date:
+    try:
+        return date.fromisoformat(text.strip().removesuffix(" 00:00:00"))
+    except ValueError:
+        raise Malformed(field, text, "a date such as 2027-04-06") from None
 
 
 def parse_zone(name: str) -> ZoneInfo:
@@ -181,11 +296,11 @@ def parse_zone(name: str) -> ZoneInfo:
         raise Malformed("zone", name, "a time zone such as Europe/Berlin or UTC") from None
 
 
-def days_of(year: Year, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:
+def days_of(period: Period, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:
     """Return a row for each day with income. `totals` has the cumulative income at the start of
-    each day in `Year.days`, in 10⁻⁶ dollars. For an unfinished year, the list is shorter."""
+    each day in `Period.days`, in 10⁻⁶ dollars. For an unfinished period, the list is shorter."""
     return [
         EarnedDay(day, share, source, after - before)
-        for day, before, after in zip(year.days(), totals, totals[1:], strict=False)
+        for day, before, after in zip(period.days(), totals, totals[1:], strict=False)
         if after > before
     ]

@@ -25,7 +25,7 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LoanReader
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.offerings.reader.offerings import OfferingReader
-from rackstream.statement.income_statement import PaymentKind, Payout, Share, Year
+from rackstream.statement.income_statement import PaymentKind, Payout, Period, Share
 from rackstream.types import Address, ClusterId, Digest
 
 _EVENTS: Final = ("Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
@@ -41,8 +41,8 @@ class LoanPayouts(EventReader):
         self._start = first_block(platform)
         self._to = to
 
-    async def of(self, wallets: Collection[Address], year: Year) -> AsyncIterator[list[Payout]]:
-        """Yield the year's payments to these wallets, one list for each loan and wallet. Raises
+    async def of(self, wallets: Collection[Address], period: Period) -> AsyncIterator[list[Payout]]:
+        """Yield the period's payments to these wallets, one list for each loan and wallet. Raises
         MissingEvents."""
         for cluster_id in await self._offerings.offered(self._to):
             for facility in await self._facilities(cluster_id):
@@ -50,7 +50,7 @@ class LoanPayouts(EventReader):
                     claimed = await facility.claimed_usd6(wallet, block=self._to)
                     if claimed or await facility.balance_of(wallet, block=self._to):
                         loan = Share(cluster_id, await facility.read("symbol"), facility.address)
-                        yield await self._payouts(loan, wallet, claimed, year)
+                        yield await self._payouts(loan, wallet, claimed, period)
 
     async def _facilities(self, cluster_id: ClusterId) -> tuple[Facility, ...]:
         try:
@@ -60,7 +60,7 @@ class LoanPayouts(EventReader):
             return ()
 
     async def _payouts(
-        self, loan: Share, lender: Address, claimed_usd6: int, year: Year
+        self, loan: Share, lender: Address, claimed_usd6: int, period: Period
     ) -> list[Payout]:
         facility = Facility(self._client, loan.address)
         state = await facility.loan(block=self._to)
@@ -71,12 +71,12 @@ class LoanPayouts(EventReader):
             at = await self._time_of(event)
             debt.advance(at)
             for kind, amount in replay.apply(event).items():
-                if amount and year.contains(at):
+                if amount and period.contains(at):
                     payee = event.fields["payee"]
                     tx_hash = Digest(event.log.tx_hash)
                     payouts.append(
                         Payout(
-                            at=year.time(at),
+                            at=period.time(at),
                             share=loan,
                             kind=kind,
                             amount_usd6=amount,

@@ -12,7 +12,7 @@ All contract state is read as of one block, so no archive node is needed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
@@ -23,19 +23,25 @@ from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
+from rackstream.features.history.books import Dated
 from rackstream.features.offerings.contract import Offering
 from rackstream.features.portfolios.account import AccountReader
 from rackstream.features.portfolios.earnings import ShareLedger
+from rackstream.features.portfolios.ledger import LedgerEntry
+from rackstream.features.portfolios.movements import Movement, movements_of
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
+from rackstream.statement.balances import balance_of, month_totals, transfers_of
 from rackstream.statement.income_statement import (
+    Balance,
     EarnedDay,
     IncomeStatement,
     PaymentKind,
     Payout,
+    Period,
     Share,
     Trade,
-    Year,
+    Transfer,
     days_of,
 )
 from rackstream.statement.loans import LoanPayouts
@@ -53,8 +59,8 @@ class StatementReader(EventReader):
         self._market = platform.find(ShareMarket)
         self._start = platform.block_of("ClusterRegistry")
 
-    async def read(self, holder: Address, year: Year) -> IncomeStatement:
-        """Read a holder's statement for a year, as of the newest block.
+    async def read(self, holder: Address, period: Period) -> IncomeStatement:
+        """Read a holder's statement for a period, as of the newest block.
 
         Raises:
             NotFound: The holder never had shares or loans here, or its wallet was lost and
@@ -69,9 +75,12 @@ class StatementReader(EventReader):
         paid = list[Payout]()
         loan_wallets = list[Address]()
         interest = list[Payout]()
+        transfers = list[Transfer]()
+        balances = list[Balance]()
+        accounts = AccountReader(self._platform)
         pledged = None
         if self._platform.deployment.find(ShareLoans.ABI) is not None:
-            pledged = ShareLoanPayments(self._platform, year, to.number)
+            pledged = ShareLoanPayments(self._platform, period, to.number)
         for share in shares:
             contract = ClusterShare(self._client, share.address)
             ledger = await ShareLedger.read(self._platform, share.cluster_id, contract, to)
@@ -79,10 +88,29 @@ class StatementReader(EventReader):
             held = await ledger.wallets_of(holder)
             wallets |= held.own
             loan_wallets += held.loans
-            midnights = [year.begin_of(day) for day in year.days()]
-            for source, sums in (await ledger.earned(held, midnights)).items():
-                earned += days_of(year, share, source, sums)
-            paid += await self._payments(share, held.family, events, year, to)
+            midnights = [period.begin_of(day) for day in period.days()]
+            totals_by_source = await ledger.earned(held, midnights)
+            for source, sums in totals_by_source.items():
+                earned += days_of(period, share, source, sums)
+            payouts = await self._payments(share, held.family, events, period, to)
+            paid += (payout for payout in payouts if period.contains(int(payout.at.timestamp())))
+            trades = [
+                entry
+                for wallet in held.own
+                for entry in await accounts.entries(to, wallet)
+                if entry.cluster_id == share.cluster_id
+            ]
+            movements = await self._movements(contract, held.family, events, trades=trades, to=to)
+            transfers += transfers_of(period, share, movements)
+            if period.seconds.start <= to.time:
+                balance = balance_of(
+                    period,
+                    share,
+                    movements=movements,
+                    payouts=payouts,
+                    earned=totals_by_source.values(),
+                )
+                balances.append(balance)
             for loan in held.loans.values():
                 assert pledged is not None, "it has found the loan"
                 sales, charged = await pledged.read_borrower(loan)
@@ -91,33 +119,62 @@ class StatementReader(EventReader):
         loans = list[list[Payout]]()
         if self._platform.deployment.find(Offering.ABI) is not None:
             lent = LoanPayouts(self._platform, to.number)
-            loans = [payouts async for payouts in lent.of(wallets, year)]
+            loans = [payouts async for payouts in lent.of(wallets, period)]
         if pledged is not None:
             received = [await pledged.read_lender(wallet) for wallet in sorted(wallets)]
             loans += (payouts for payouts in received if payouts is not None)
-        accounts = AccountReader(self._platform)
         entries = [row for wallet in sorted(wallets) for row in await accounts.entries(to, wallet)]
         if not shares and not loans and not entries:
             raise NotFound(f"{holder} never had shares or income here", value=holder)
         paid += (payout for payouts in loans for payout in payouts)
+        symbols = {
+            cluster_id: await (await self._platform.share(cluster_id)).symbol()
+            for cluster_id in {entry.cluster_id for entry in entries}
+        }
         return IncomeStatement(
             holder=holder,
             wallets=sorted(wallets, key=lambda wallet: (wallet != holder, wallet)),
-            year=year.number,
-            zone=year.zone.key,
+            year=period.first.year,
+            days=(period.first, period.last),
+            transfers=sorted(transfers, key=lambda transfer: transfer.movement.time),
+            balances=balances,
+            months=month_totals(earned, paid),
+            zone=period.zone.key,
             chain_id=self._platform.chain_id,
             block=to.number,
-            block_at=year.time(to.time),
+            block_at=period.time(to.time),
             earned=sorted(earned, key=lambda day: (day.day, day.share.cluster_id)),
             paid=sorted(paid, key=lambda payout: payout.at),
             loan_wallets=loan_wallets,
             interest_paid=sorted(interest, key=lambda payout: payout.at),
             trades=[
-                Trade(year.time(entry.time), entry)
+                Trade(period.time(entry.time), entry, symbols[entry.cluster_id])
                 for entry in sorted(entries, key=lambda entry: entry.time)
-                if year.contains(entry.time)
+                if period.contains(entry.time)
             ],
         )
+
+    async def _movements(
+        self,
+        share: ClusterShare,
+        family: set[Address],
+        events: Iterable[DecodedEvent],
+        *,
+        trades: Sequence[LedgerEntry],
+        to: Block,
+    ) -> list[Movement]:
+        """List all changes of the holder's shares. Raises MissingEvents."""
+        own = [
+            Dated(await self._time_of(event), event)
+            for event in events
+            if event.name == "Transfer" and family & {event.fields["from"], event.fields["to"]}
+        ]
+        movements = list(movements_of(family, own, trades))
+        moved = sum(movement.units for movement in movements)
+        held = sum([await share.balance_of(wallet, block=to.number) for wallet in family])
+        if moved != held:
+            raise totals.MissingEvents(f"share {share.address}", "shares", moved, held)
+        return movements
 
     async def _shares_of(self, holder: Address, to: Block) -> list[Share]:
         """Find the share tokens that the holder ever held, or from which it was assigned income."""
@@ -168,7 +225,7 @@ class StatementReader(EventReader):
         share: Share,
         family: set[Address],
         events: Iterable[DecodedEvent],
-        year: Year,
+        period: Period,
         to: Block,
     ) -> list[Payout]:
         claims = list[tuple[DecodedEvent, PaymentKind, Address]]()
@@ -197,7 +254,7 @@ class StatementReader(EventReader):
         )
         return [
             Payout(
-                at=year.time(at),
+                at=period.time(at),
                 share=share,
                 kind=kind,
                 amount_usd6=event.fields["amountUsd6"],
@@ -205,7 +262,6 @@ class StatementReader(EventReader):
                 tx_hash=Digest(event.log.tx_hash),
             )
             for (event, kind, payee), at in zip(claims, times, strict=True)
-            if year.contains(at)
         ]
 
 

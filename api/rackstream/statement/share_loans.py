@@ -19,7 +19,7 @@ from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId, ShareLoans
-from rackstream.statement.income_statement import PaymentKind, Payout, Share, Year
+from rackstream.statement.income_statement import PaymentKind, Payout, Period, Share
 from rackstream.types import Address, ClusterId, Digest
 
 _INTEREST = "interestUsd6"
@@ -32,18 +32,18 @@ def _is_forgiven(repaid: DecodedEvent) -> bool:
 
 
 class ShareLoanPayments(EventReader):
-    """Reads one year's payments on loans against shares, up to block `to`.
+    """Reads one period's payments on loans against shares, up to block `to`.
 
     Its methods raise MissingEvents, Unavailable or ChainError.
     """
 
-    def __init__(self, platform: Platform, year: Year, to: int) -> None:
+    def __init__(self, platform: Platform, period: Period, to: int) -> None:
         super().__init__(platform.client)
         self._loans = platform.get(ShareLoans)
         self._registry = platform.registry
         self._start = platform.block_of(ShareLoans.ABI)
         self._to = to
-        self._year = year
+        self._period = period
         self._shares: dict[ClusterId, Share] = {}
 
     async def wallet_of(self, loan: ShareLoanId) -> Address:
@@ -137,13 +137,13 @@ class ShareLoanPayments(EventReader):
     async def _row(
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
     ) -> list[Payout]:
-        """Return the payment as a list of one row. A payment of 0 or in another year has no row."""
+        """Return the payment as a list of one row. A payment of 0 or at another time has no row."""
         at = await self._time_of(event)
-        if not amount_usd6 or not self._year.contains(at):
+        if not amount_usd6 or not self._period.contains(at):
             return []
         return [
             Payout(
-                at=self._year.time(at),
+                at=self._period.time(at),
                 share=share,
                 kind=kind,
                 amount_usd6=amount_usd6,

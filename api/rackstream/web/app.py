@@ -66,6 +66,7 @@ from rackstream.features.trades.routes import routes as trades_routes
 from rackstream.features.votes.routes import routes as votes_routes
 from rackstream.index.chain_index import ChainIndex
 from rackstream.kit.web.admissions import AdmissionsClient
+from rackstream.kit.web.api import ClusterSymbols
 from rackstream.kit.web.event_streams import EventStreams
 from rackstream.kit.web.site import Site
 from rackstream.service.paymaster import Paymaster
@@ -212,6 +213,7 @@ def create_app(
             platform_file.PlatformFile(record or (lambda: deployment), directory),
             DocumentFolder(settings.documents_dir),
             Overviews(cache_seconds),
+            ClusterSymbols(platform, cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
             *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
             *(notices.payers, outlooks, HistoryReader(outlooks, portfolios.books)),

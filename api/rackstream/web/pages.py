@@ -8,9 +8,9 @@ from fractions import Fraction
 from http import HTTPStatus
 from math import ceil
 from pathlib import Path
-from typing import Final
+from typing import Annotated, Final
 
-from fastapi import Request, Response
+from fastapi import Query, Request, Response
 from fastapi.responses import JSONResponse, RedirectResponse
 from starlette.exceptions import HTTPException
 
@@ -28,8 +28,10 @@ from rackstream.errors import (
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
 from rackstream.features.income.reader import portfolio_page, total
+from rackstream.features.portfolios.annual_return import read_annual_return
 from rackstream.features.portfolios.positions import total_of
 from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.features.portfolios.routes import rates_of
 from rackstream.features.sales.page import sales_section
 from rackstream.features.sales.reader import SalesCache
@@ -42,7 +44,7 @@ from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.service.metrics import CONTENT_TYPE
 from rackstream.service.web.problems import status_of
-from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone
+from rackstream.statement.income_statement import FIRST_YEAR, parse_period
 from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address
 from rackstream.web.errors import NoHoldings
 from rackstream.web.history import account_history
@@ -115,6 +117,7 @@ async def get_portfolio(
     positions = None
     valuation = None
     protections = None
+    annual_return = None
     if account is not None:
         notices, positions, valuation, protections = await asyncio.gather(
             in_time("notices", reader.notices.read(reading, account), _PATIENCE_SECONDS),
@@ -122,6 +125,9 @@ async def get_portfolio(
             in_time("valuation", reader.valuation(reading, account, rates, now), _PATIENCE_SECONDS),
             in_time("protections", reader.protections(reading, account), _PATIENCE_SECONDS),
         )
+        if positions:
+            measuring = read_annual_return(site.get(ReturnReader), reading, account, positions)
+            annual_return = await in_time("annual return", measuring, _PATIENCE_SECONDS)
         has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
         # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or notices or since_block(request)):
@@ -149,6 +155,7 @@ async def get_portfolio(
         notices=notices,
         positions=positions,
         total=total_of(positions or ()),
+        annual_return=annual_return,
         protections=protections or {},
         valuation=valuation,
         rate_problem=rate_problem,
@@ -176,28 +183,38 @@ async def get_statement_form(request: Request, address: str) -> Response:
 
 @routes.pages.get("/portfolio/{address}/statement.{kind}")
 async def get_statement(
-    request: Request, address: str, kind: str, year: str = "", zone: str = "UTC", currency: str = ""
+    request: Request,
+    address: str,
+    kind: str,
+    year: str = "",
+    zone: str = "UTC",
+    currency: str = "",
+    first: Annotated[str, Query(alias="from")] = "",
+    last: Annotated[str, Query(alias="to")] = "",
 ) -> Response:
-    """Download an account's income statement for a year."""
+    """Download an account's income statement. Dates replace the year, which the form fills in."""
     site = site_of(request)
     if kind not in MEDIA_TYPES:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     owner = parse_address(address, "address")
     try:
+        period = parse_period(
+            None if first or last else _parse_year(year), first, last, zone.strip()
+        )
         content = await site.get(StatementService).file(
-            owner, _parse_year(year, zone.strip()), kind, await rates_of(site, currency)
+            owner, period, kind, await rates_of(site, currency)
         )
     except (InvalidInput, NotFound, Busy) as error:
         return _statement_form(site, owner, year, zone, error)
-    name = f"statement-{year}-{owner[:10]}.{kind}"
+    name = period.file_name(owner, kind)
     headers = {"Content-Disposition": f'attachment; filename="{name}"', "Cache-Control": "no-store"}
     return Response(content, headers=headers, media_type=MEDIA_TYPES[kind])
 
 
-def _parse_year(year: str, zone: str) -> Year:
+def _parse_year(year: str) -> int:
     if not (year.isascii() and year.isdecimal() and len(year) == 4):
         raise Malformed("year", year, "four digits")
-    return Year(int(year), parse_zone(zone))
+    return int(year)
 
 
 @routes.page("/livez")

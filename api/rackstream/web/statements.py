@@ -15,7 +15,7 @@ from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.kit.caches import Turns
 from rackstream.statement.files import write_json, write_workbook
-from rackstream.statement.income_statement import Year
+from rackstream.statement.income_statement import Period
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
 
@@ -35,13 +35,13 @@ class StatementService:
         self._turns = Turns(AT_A_TIME, MAX_WAITING)
 
     async def file(
-        self, owner: Address, year: Year, kind: str, rates: DailyRates | None = None
+        self, owner: Address, period: Period, kind: str, rates: DailyRates | None = None
     ) -> bytes:
         """Read a statement and return the bytes of its file. `kind` is a key of MEDIA_TYPES. Raises
         Busy if the queue is full, and the errors of `StatementReader.read`."""
         async with self._turns.take():
             reader = StatementReader(self._platform)
-            statement = replace(await reader.read(owner, year), rates=rates)
+            statement = replace(await reader.read(owner, period), rates=rates)
             if kind == "json":
                 text = StringIO()
                 write_json(statement, text)

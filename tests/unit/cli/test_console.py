@@ -24,7 +24,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.payments.allocations import read_allocations
-from rackstream.formatting import price
+from rackstream.formatting import cents
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.record import Record
@@ -157,10 +157,9 @@ def test_portfolio__holder__sees_shares_income_and_rate(shown, market, holder):
 
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
     earned, claimed, claimable, a_day = (Decimal(cell[1:]) for cell in row[4:])
-    # 675 dollars over a day and up to one boundary (four hours) more.
-    assert 675 * 24 // 28 < a_day <= 675
-    # A quarter of a day at that rate, and the seconds that the transactions took.
-    assert Decimal("-0.01") <= earned - a_day / 4 < 60 * a_day / DAY
+    assert a_day == 675
+    # A quarter of a day's stream, which lasts 24 to 28 hours, and the transactions' seconds.
+    assert Decimal(675 * 6) / 28 - Decimal("0.01") <= earned < a_day / 4 + 60 * a_day / DAY
     assert (claimed, claimable) == (0, earned)
 
 
@@ -222,7 +221,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
         ("capital", 60 * USD - 1),
     ]
     assert sum(int(one["earned"]["usd6"]) for one in statements) == 675 * USD - 1
-    assert price(int(statements[1]["paid"]["usd6"])) in texts[1]
+    assert cents(int(statements[1]["paid"]["usd6"])) in texts[1]
     assert f"{now}.json" in texts[1].replace("\n", "")
 
 

@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from openpyxl import load_workbook
 
-from rackstream.errors import Malformed, OutOfRange
+from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.statement.files import to_json, write_csv, write_json, write_workbook
 from rackstream.statement.income_statement import (
@@ -26,6 +26,7 @@ from rackstream.statement.income_statement import (
     Source,
     Year,
     days_of,
+    parse_period,
     parse_zone,
 )
 from rackstream.types import Address, ClusterId, Digest
@@ -173,3 +174,24 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
         True,
     )
     assert workbook["Earned"]["H2"].number_format == "#,##0.00000000"
+
+
+def test_until__finished_year__is_its_last_second():
+    late = replace(STATEMENT, block_at=STATEMENT.block_at.replace(year=2029))
+
+    assert to_json(late)["until"] == "2026-12-31T23:59:59+01:00"
+
+
+@pytest.mark.parametrize(
+    ("given", "words"),
+    [
+        ((2027, "2027-04-06", "2028-04-05"), "either a year"),
+        ((None, "2027-04-06", None), "both a first and a last day"),
+        ((None, "6/4/2027", "2028-04-05"), "a date such as"),
+        ((None, "2028-04-06", "2028-04-05"), "before the first"),
+        ((None, "2027-04-06", "9000-04-05"), "number of days"),
+    ],
+)
+def test_parse_period__unclear_or_impossible__names_the_cause(given, words):
+    with pytest.raises(InvalidInput, match=words):
+        parse_period(*given, "UTC")

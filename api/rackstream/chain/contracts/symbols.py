@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
 from rackstream.chain.contracts.core import ClusterRegistry, ClusterShare
 from rackstream.concurrency import map_concurrently
-from rackstream.errors import InvalidInput, NotFound
+from rackstream.errors import InvalidInput, NotFound, OutOfRange
+from rackstream.types import UINT32_MAX
 
 _PARALLEL_CALLS: Final = 256
+
+
+def parse_cluster_id(name: str) -> int | None:
+    """Return the id in a URL, or None if `name` is a symbol. Raises OutOfRange."""
+    if not re.fullmatch("-?[0-9]+", name):
+        return None
+    if not 1 <= int(name) <= UINT32_MAX:
+        raise OutOfRange("id", int(name), minimum=1, maximum=UINT32_MAX)
+    return int(name)
 
 
 async def read_symbols(registry: ClusterRegistry) -> dict[str, list[int]]:

@@ -74,9 +74,15 @@ async def close(run: Run, cluster_id: int) -> None:
 
     If bidding ended more than 14 days ago, this ends the auction without a sale.
     """
-    from rackstream.features.auctions import plans
+    from rackstream.features.auctions import messages, plans
+    from rackstream.types import EPOCH_SECONDS
 
-    _say_outcome(run, await run.send(await plans.close(run.platform, run.address, cluster_id)))
+    platform = run.platform
+    _say_outcome(run, await run.send(await plans.close(platform, run.address, cluster_id)))
+    if last_epoch := (await platform.cluster(cluster_id)).last_epoch:
+        income = await platform.waterfall.state(cluster_id)
+        if note := messages.describe_reserve(income, (last_epoch + 1) * EPOCH_SECONDS):
+            run.say(f"{note} Keepers do that, or run `rackstream income distribute {cluster_id}`.")
 
 
 @auction.sends("cure", signer="anybody")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.views import WaterfallState
 from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
 from rackstream.features.auctions.waiting import MIN_USD6, WaitingMoney
 from rackstream.features.loans.reader.vehicles import PriceDivision
@@ -104,6 +105,17 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         yield f"  {utc(bid.at)}  {bid.bidder}  {price(bid.amount_usd6)}"
     for bidder, usd6 in sale.refundable_usd6.items():
         yield f"{bidder} can withdraw {price(usd6)}."
+
+
+def describe_reserve(income: WaterfallState, ends_at: int | None) -> str | None:
+    """Say when a retired cluster's reserve is paid out. `ends_at` is the end of its last hour."""
+    usd6 = income.reserve_assigned - income.reserve_drawn
+    if not (usd6 and ends_at):
+        return None
+    return (
+        f"Its reserve of {dollars(usd6)} is still to be paid out. Anybody can distribute it once"
+        f" the hour that ends at {utc(ends_at)} has its final report."
+    )
 
 
 def describe_outcome(event: DecodedEvent) -> str:

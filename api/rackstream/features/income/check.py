@@ -86,7 +86,7 @@ def describe_check(check: IncomeCheck) -> str:
         text += " A wrong `idlePower` looks the same."
     if check.forecast_usd6:
         planned = dollars(check.forecast_usd6, decimals=0)
-        text += f" At this lowered rent, the hours that it planned to sell are worth {planned}."
+        text += f" At this lowered rent, the forecast meant to sell hours for {planned}."
     if check.result is Result.LOW:
         return (
             f"About {dollars(check.missing_usd6, decimals=0)} of income seems to be missing. {text}"

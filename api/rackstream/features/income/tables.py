@@ -38,13 +38,13 @@ def clusters_table(
     numbers(
         table,
         "shares\nissued",
+        "income\nper day",
         "uptime",
         UTILISATION_COLUMN,
-        "income\nper day",
         "price",
         "annual\nreturn",
     )
-    for page, marks, utilisation, prices in rows:
+    for page, marks, utilisation, (per_day, *prices) in rows:
         cluster = page.reading
         share = page.reading.share
         spec = cluster.spec
@@ -64,6 +64,7 @@ def clusters_table(
             f"\n{cluster.assurance.label}[/dim]",
             status,
             shares(supply),
+            per_day,
             percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds),
             str(utilisation),
             *prices,

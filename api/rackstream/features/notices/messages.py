@@ -16,6 +16,7 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.auctions.messages import (
     describe_own_cure,
     describe_per_share,
+    describe_reserve,
     describe_waiting,
 )
 from rackstream.features.auctions.reader import Sale, Stage
@@ -83,6 +84,7 @@ def warn_state(cluster: ClusterReading, unbooked_usd6: int = 0) -> Iterator[Noti
     action = _see(cluster.id, "See the cluster", "", "cluster view")
     if status is ClusterStatus.RETIRED:
         text = "This cluster is retired: it earns nothing more, and its shares are not traded."
+        text += _reserve_note(cluster)
         yield Notice(Kind.RETIRED, WARNING, cluster.id, text, action, since=_end(cluster))
         return
     if status is ClusterStatus.SUSPENDED:
@@ -142,6 +144,11 @@ def warn_offices(
         )
         action = _see(cluster_id, "Propose an operator", "/votes#propose", "vote list")
         yield Notice(Kind.NO_OPERATOR, WARNING, cluster_id, text, action)
+
+
+def _reserve_note(cluster: ClusterReading) -> str:
+    note = describe_reserve(cluster.income, _end(cluster))
+    return f" {note}" if note else ""
 
 
 def _end(cluster: ClusterReading) -> int | None:
@@ -324,6 +331,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
             f"This cluster was sold for {bid} and earns nothing more: its lenders get"
             f" {dollars(sale.division.lenders_usd6)}, and holders {per_share}."
         )
+        text += _reserve_note(cluster)
         yield Notice(Kind.SOLD, ALERT, cluster.id, text, action, since=_end(cluster))
         return
     ends = sale.lot.ends_at if stage is Stage.BIDDING else None

@@ -46,8 +46,10 @@ async def view(
     from rackstream.features.leases.schemas import listed_lease
     from rackstream.features.notices.schemas import listed_notices
     from rackstream.features.portfolios import schemas, tables
+    from rackstream.features.portfolios.annual_return import read_annual_return
     from rackstream.features.portfolios.rate_file import find_rates
     from rackstream.features.portfolios.reader import PortfolioReader
+    from rackstream.features.portfolios.returns.reader import ReturnReader
     from rackstream.features.portfolios.wallet import WalletState
     from rackstream.features.share_loans.reader.collateral import read_collateral
     from rackstream.features.share_loans.tables import collateral_table
@@ -65,6 +67,7 @@ async def view(
     valued = account if run.mode.is_json else replace(account, page=page.at(now))
     valuation = await reader.valuation(at, valued, daily_rates, now)
     positions = await reader.positions(at, valued)
+    annual_return = await read_annual_return(ReturnReader(reader), at, account, positions)
     loans = await read_collateral(run.platform, owner)
     parts: list[RenderableType] = []
     if page.rows:
@@ -73,15 +76,17 @@ async def view(
         parts.append(collateral_table(loans))
     if positions:
         parts.append(tables.positions_table(positions))
+        parts += tables.return_lines(positions, annual_return)
         parts += tables.valuation_tables(valuation)
     parts += [describe_cost(lease, epoch_at(now)) for lease in account.leases]
     if not parts:
         parts.append(f"{owner} has no shares and no income on this chain.")
-    held = schemas.positions_answer(valued, positions)
+    held = schemas.positions_answer(valued, positions, annual_return)
     document = plain(portfolio_answer(at.block, valued.page)) | {
         "valuation": schemas.valuation_answer(at.block, valuation),
         "notices": listed_notices(notices),
         "total": held.total,
+        "annualReturn": held.annual_return,
         "positions": held.positions,
         "trades": held.trades,
         "leases": [listed_lease(now, lease) for lease in account.leases],

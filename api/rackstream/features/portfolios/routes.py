@@ -18,12 +18,14 @@ from rackstream.errors import Conflict, InvalidInput, NotFound
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
+from rackstream.features.portfolios.annual_return import read_annual_return
 from rackstream.features.portfolios.claims import plan_wallet_claim
 from rackstream.features.portfolios.notices import POLL_SECONDS, NoticePolls
 from rackstream.features.portfolios.plans import MAX_PREMIUM_PERCENT, Purchase, PurchasePlanner
 from rackstream.features.portfolios.rate_file import RateFiles
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.features.portfolios.schemas import (
     PositionsAnswer,
     PurchaseAnswer,
@@ -151,7 +153,9 @@ async def get_positions(request: Request, address: AddressPath) -> PositionsAnsw
     reader = site.get(PortfolioReader)
     reading = await site.get(ChainReader).latest()
     account = await reader.accounts.read(reading, owner)
-    return positions_answer(account, await reader.positions(reading, account))
+    positions = await reader.positions(reading, account)
+    annual_return = await read_annual_return(site.get(ReturnReader), reading, account, positions)
+    return positions_answer(account, positions, annual_return)
 
 
 @routes.api("/v1/portfolio/{address}/notices", "List an address's notices", 400)

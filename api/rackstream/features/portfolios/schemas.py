@@ -9,6 +9,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.annual_return import AnnualReturn
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
@@ -77,10 +78,19 @@ class ListedEntry(Row):
     transaction: Hash
 
 
+class AnnualReturnAnswer(Model):
+    """The internal rate of return of the shares and the loans to clusters."""
+
+    irr_bps: int | None
+    since: int | None = Field(description="The time of the first investment.")
+    note: str | None = Field(description="What is left out, or why the return is unknown.")
+
+
 class PositionsAnswer(Model):
     block: AnswerBlock
     claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
     total: PositionAmounts
+    annual_return: AnnualReturnAnswer
     positions: list[ListedPosition]
     trades: list[ListedEntry] = Field(description="Oldest first.")
 
@@ -143,11 +153,14 @@ class PurchaseAnswer(Model):
     notes: list[str]
 
 
-def positions_answer(account: AccountReading, positions: Sequence[Position]) -> PositionsAnswer:
+def positions_answer(
+    account: AccountReading, positions: Sequence[Position], annual_return: AnnualReturn
+) -> PositionsAnswer:
     return PositionsAnswer.from_record(
         block=account.block,
         claimable_usd6=account.page.claimable.usd6 + account.due_usd6,
         total=total_of(positions),
+        annual_return=annual_return,
         positions=positions,
         trades=[
             ListedEntry.from_record(entry, amount_usd6=entry.usd6, transaction=entry.tx_hash)

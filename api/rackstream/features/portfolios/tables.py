@@ -7,16 +7,17 @@ from collections.abc import Sequence
 from rich.table import Table
 from rich.text import Text
 
+from rackstream.features.portfolios.annual_return import AnnualReturn
 from rackstream.features.portfolios.positions import Position, total_of
 from rackstream.features.portfolios.reader import Valuation
 from rackstream.features.trades.messages import share_count
-from rackstream.formatting import cents, dollars, percent
+from rackstream.formatting import cents, dollars, percent, yearly
 from rackstream.kit.cli.tables import numbers, table_of
 
 
 def positions_table(positions: Sequence[Position]) -> Table:
     table = table_of("Cost, worth and gain", "cluster", "holding")
-    numbers(table, "paid", "got back", "income", "at the bid", "by book value", "gain")
+    numbers(table, "invested", "sold or repaid", "income", "at open bids", "book value", "gain")
 
     def cells(position: Position) -> list[str]:
         amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
@@ -39,6 +40,13 @@ def positions_table(positions: Sequence[Position]) -> Table:
             f" − invested {cents(shown.paid_usd6)} = gain {cents(shown.gain_usd6)}"
         )
     return table
+
+
+def return_lines(positions: Sequence[Position], annual_return: AnnualReturn) -> list[str]:
+    lines = [str(annual_return)]
+    if bps := total_of(positions).paid_back_bps:
+        lines.append(f"Paid back: {yearly(bps)} of what you invested")
+    return lines
 
 
 def valuation_tables(valuation: Valuation) -> list[Table | str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from rackstream.domain.revenue.income_sources import IncomeSources
 from rackstream.domain.revenue.sales import Sales, SaleSource
 from rackstream.features.sales.reader import SalesReading
 
@@ -18,6 +19,17 @@ CAVEAT: Final = (
     "Models and tokens are the word of the gateway or, for invoices, of the operator."
     " Only the dollars are compared with the chain."
 )
+
+
+def describe_business(income: IncomeSources) -> str:
+    """Name a cluster's largest source of income."""
+    sources = {
+        "No recent sales": 0,
+        "Sells inference": income.inference_usd6,
+        "Leases out GPUs": income.leases_usd6,
+        "Bills customers directly": income.outside_rate_usd6 or income.outside_usd6,
+    }
+    return max(sources, key=sources.__getitem__)
 
 
 def count_text(count: int | None) -> str:

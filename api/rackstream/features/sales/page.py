@@ -8,7 +8,7 @@ from typing import Final
 from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.features.sales import messages
 from rackstream.features.sales.reader import SalesReading
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.formatting import SECONDS_A_DAY, counted
 from rackstream.kit.web import charts, filters
 
 MODELS_SHOWN: Final = 20
@@ -20,14 +20,25 @@ class SalesSection:
     caveat = messages.CAVEAT
 
     def __init__(self, found: SalesReading) -> None:
-        self.sales = found.sales
+        self.sales = found.invoiced or found.sales
+        self.last_day = "today"
+        if found.invoiced:
+            self.last_day = filters.day(found.invoiced.days[-1] * SECONDS_A_DAY)
         self.warnings = found.warnings
-        self.reconciliation = messages.reconciliation(found.sales)
+        self.reconciliation = messages.reconciliation(self.sales)
         self.per_million_tokens = messages.per_million_tokens(found)
 
     @cached_property
     def _by_model(self) -> list[Sale]:
         return self.sales.by_model
+
+    @property
+    def period(self) -> str:
+        """The days since the first sale, which are fewer than 30 in a young cluster."""
+        count = self.sales.days.stop - self.sales.rows[0].day
+        if self.last_day == "today":
+            return f"in {count} days" if count > 1 else "today"
+        return f"in {counted(count, 'day')} to {self.last_day}"
 
     @property
     def listed(self) -> list[Sale]:
@@ -54,12 +65,14 @@ class SalesSection:
         columns = {day: {f"sold-{source}": 0 for source in self.sources} for day in days}
         for row in self.sales.rows:
             columns[row.day][f"sold-{row.source}"] += row.income_usd6
-        ends = (filters.day(days.start * SECONDS_A_DAY), "today")
+        ends = (filters.day(days.start * SECONDS_A_DAY), self.last_day)
         return charts.bars(list(columns.values()), ends, "Sales by day; the totals follow.")
 
 
 def sales_section(found: SalesReading | None) -> SalesSection | None:
     """Return None unless the cluster is known to have sold inference."""
-    if found and any(row.source is not SaleSource.OUTSIDE for row in found.sales.rows):
+    if found and any(
+        row.source is not SaleSource.OUTSIDE for row in (found.invoiced or found.sales).rows
+    ):
         return SalesSection(found)
     return None

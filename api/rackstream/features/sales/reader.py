@@ -16,6 +16,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import Block
 from rackstream.domain.payments.spending import DEFAULT_DAYS, MAX_DAYS
+from rackstream.domain.revenue.income_check import LATE_DAYS
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.revenue.sales import (
     LOOKBACK_DAYS,
@@ -38,13 +39,18 @@ _PAGE_TIMEOUT_SECONDS: Final = 1.5
 
 @dataclass(frozen=True, slots=True)
 class SalesReading:
-    """A cluster's sales at a block. `warnings` say why gateways' reports are missing."""
+    """A cluster's sales at a block. `warnings` say why gateways' reports are missing.
+
+    `invoiced` is set if nothing is known after the last invoiced day. It has as many days as
+    `sales`, but ends on that day.
+    """
 
     block: Block
     cluster_id: ClusterId
     sales: Sales
     cost_per_million_tokens_usd6: int | None
     warnings: Sequence[str]
+    invoiced: Sales | None = None
 
 
 class SalesReader:
@@ -104,6 +110,7 @@ class SalesReader:
             sales=sales,
             cost_per_million_tokens_usd6=cost_per_million_tokens_up(sales, payments, costs),
             warnings=sorted(warnings),
+            invoiced=_last_invoiced(sales, payments),
         )
 
     async def _read_chain(
@@ -112,7 +119,8 @@ class SalesReader:
         # Two histories serve all periods, so that visitors cannot make the server keep hundreds.
         kept_days = LOOKBACK_DAYS + (DEFAULT_DAYS if days <= DEFAULT_DAYS else MAX_DAYS)
         officers = await self._payers.officers(cluster_id, block.number)
-        notes = NoteReader(self._platform, officers, block.time // SECONDS_A_DAY - kept_days)
+        first_day = block.time // SECONDS_A_DAY - kept_days - LATE_DAYS
+        notes = NoteReader(self._platform, officers, first_day)
         auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=False, notes=notes)
         history = await self._history(cluster_id, kept_days)
         return await history.until(block, auditor)
@@ -133,6 +141,16 @@ class SalesReader:
             costs[epoch // 24] += terms.cost(1, hour.energy_wh, gpu_seconds)
         unfinished_day = (max(measured, default=0) + 1) // 24
         return {day: cost for day, cost in costs.items() if day < unfinished_day}
+
+
+def _last_invoiced(sales: Sales, payments: Sequence[Payment]) -> Sales | None:
+    stop = max((paid.period.stop // 24 for paid in payments if paid.period), default=0)
+    is_awaited = 0 < sales.days.stop - stop <= LATE_DAYS
+    if not is_awaited or any(paid.gateway for paid in payments):
+        return None
+    if any(row.day >= stop for row in sales.rows):
+        return None
+    return reconcile(range(stop - len(sales.days), stop), payments, reported=(), collectors=())
 
 
 class SalesCache:

@@ -9,7 +9,7 @@ from fastapi import Query, Request
 
 from rackstream.domain.payments.spending import DEFAULT_DAYS, MAX_DAYS
 from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.features.sales.messages import count_text, rough_count
+from rackstream.features.sales.messages import count_text, describe_business, rough_count
 from rackstream.features.sales.reader import SalesCache
 from rackstream.features.sales.schemas import SalesAnswer, sales_answer
 from rackstream.kit.web.api import ClusterIdPath
@@ -19,7 +19,7 @@ from rackstream.kit.web.site import site_of
 routes: Final = Routes(
     Path(__file__).parent,
     "clusters",
-    filters={"count_text": count_text, "rough_count": rough_count},
+    filters={"count_text": count_text, "rough_count": rough_count, "business": describe_business},
 )
 
 

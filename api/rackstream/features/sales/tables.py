@@ -8,6 +8,7 @@ from rich.text import Text
 from rackstream.features.income.statements.lines import describe_days
 from rackstream.features.sales import messages
 from rackstream.features.sales.reader import SalesReading
+from rackstream.formatting import cents
 from rackstream.kit.cli.tables import money, numbers, table_of
 
 
@@ -26,12 +27,13 @@ def sales_tables(found: SalesReading) -> list[RenderableType]:
             Text(row.model or "unknown"),
             row.source,
             *map(messages.count_text, (row.requests, row.input_tokens, row.output_tokens)),
-            money(row.income_usd6),
+            cents(row.income_usd6),
         )
     totals = table_of("", "total")
     numbers(totals, "amount")
-    for section in (messages.reconciliation(sales), messages.per_million_tokens(found)):
-        for label, usd6 in section:
-            totals.add_row(label, money(usd6) if usd6 >= 0 else f"-{money(-usd6)}")
-        totals.add_section()
+    for label, usd6 in messages.reconciliation(sales):
+        totals.add_row(label, cents(usd6))
+    totals.add_section()
+    for label, usd6 in messages.per_million_tokens(found):
+        totals.add_row(label, money(usd6))
     return [rows, totals, messages.CAVEAT]

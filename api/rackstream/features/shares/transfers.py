@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import Log
 from rackstream.errors import InvalidInput, TransactionRefused
 from rackstream.features.shares.reader import transfer_refusal
-from rackstream.formatting import price, shares
+from rackstream.formatting import price, shares, utc
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.option_names import uses_keywords
 from rackstream.types import Address
@@ -19,6 +20,11 @@ async def plan_transfer(
     share = await platform.share(cluster_id)
     if not units or to == owner:
         raise InvalidInput("a transfer needs more than 0 shares, and another wallet than your own")
+    if to == share.address:
+        raise TransactionRefused(
+            f"the shares cannot be transferred: {to} is the share contract itself, not a wallet",
+            value=to,
+        )
     held = await share.balance_of(owner)
     if held < units:
         other = "as_account(holder), or who= in the console" if uses_keywords() else "--account"
@@ -33,20 +39,29 @@ async def plan_transfer(
             reason = f"{reason.rstrip('.')}. {_how_to_admit(platform, to)}"
         raise TransactionRefused(f"the shares cannot be transferred: {reason}", value=to)
 
-    async def count_equal_transfers() -> int:
+    async def equal_transfers() -> list[Log]:
+        """List the owner's plain transfers of as many shares to this receiver, newest first."""
         events = share.newest_first(
             ["Transfer"], from_block=platform.block_of("ClusterRegistry"), first_indexed=owner
         )
-        sent = [(event.fields["to"], event.fields["value"]) async for event in events]
-        return sent.count((to, units))
+        return [
+            event.log
+            async for event in events
+            if (event.fields["to"], event.fields["value"]) == (to, units)
+            and not await _is_sale(platform, event.log, to)
+        ]
 
-    earlier = await count_equal_transfers()
+    earlier = await equal_transfers()
 
     async def recheck() -> None:
-        if await count_equal_transfers() != earlier:
+        if len(await equal_transfers()) != len(earlier):
             raise OutOfDate("another transaction has made the same transfer")
 
     what = f"{shares(units)} shares of cluster {cluster_id} to {to}"
+    done_before = None
+    if earlier:
+        block = await platform.client.block(earlier[0].block_number)
+        done_before = f"You have already transferred {what}, on {utc(block.time)}."
     unclaimed = await share.claimable_usd6(owner, block=NEXT_BLOCK)
     return Plan.of(
         share.step("transfer", to, units, text=f"Transfer {what}."),
@@ -55,8 +70,19 @@ async def plan_transfer(
             f"You keep the income earned so far, of which {price(unclaimed)} is not claimed yet.",
             "The receiver gets the shares' later income, including what is still streaming.",
         ],
-        done_before=f"You have already transferred {what}." if earlier else None,
+        done_before=done_before,
         recheck=recheck,
+    )
+
+
+async def _is_sale(platform: Platform, transfer: Log, buyer: Address) -> bool:
+    if platform.deployment.find("ShareMarket") is None:
+        return False
+    block = transfer.block_number
+    market = platform.contract("ShareMarket")
+    return any(
+        trade.log.tx_hash == transfer.tx_hash and trade.fields["buyer"] == buyer
+        for trade in await market.events(["Traded"], from_block=block, to_block=block)
     )
 
 

@@ -83,7 +83,8 @@ class Quotes:
     Attributes:
         ask_usd6, bid_usd6: The price per share of the last offer needed to buy (ask) or sell (bid)
             shares worth REAL_USD6, taking the best offers first.
-        last_usd6: The price of the last trade worth at least REAL_USD6. It can be manipulated.
+        last_usd6, last_at: The price and the time of the last trade worth at least REAL_USD6.
+            The price can be manipulated.
     """
 
     ask: CoveredOffer | None
@@ -91,6 +92,7 @@ class Quotes:
     ask_usd6: int | None
     bid_usd6: int | None
     last_usd6: int | None
+    last_at: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,7 +231,15 @@ class ShareOfferReader:
         (ask, ask_usd6), (bid, bid_usd6) = await asyncio.gather(quote(True), quote(False))
         last = book.trades.of(cluster_id).get(book.last_real.get(cluster_id, 0))
         last_usd6 = last.fields["priceUsd6PerShare"] if last else None
-        return Quotes(ask, bid, ask_usd6, bid_usd6, last_usd6)
+        last_at = await self._time_of(last) if last else None
+        return Quotes(
+            ask=ask,
+            bid=bid,
+            ask_usd6=ask_usd6,
+            bid_usd6=bid_usd6,
+            last_usd6=last_usd6,
+            last_at=last_at,
+        )
 
     async def _sets_prices(self, offer: CoveredOffer, block: At) -> bool:
         """Whether the offer's minimum trade is small enough to count towards market prices."""

@@ -11,18 +11,38 @@ from hashlib import sha256
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 
-from fastapi import Header, Path, Query, Request, Response
+from fastapi import Depends, Header, Path, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from fastapi.routing import APIRoute
 
+from rackstream.chain.contracts.symbols import cluster_with_symbol, parse_cluster_id, read_symbols
+from rackstream.chain.platform import Platform
+from rackstream.kit.caches import Cache
+from rackstream.kit.web.site import site_of
 from rackstream.types import UINT32_MAX
 
 MAX_PAGE: Final = 100
 
-ClusterIdPath = Annotated[
-    int,
-    Path(alias="id", ge=1, le=UINT32_MAX, description="The cluster's id on chain.", examples=[1]),
-]
+_ID_OR_SYMBOL: Final = Path(
+    alias="id", max_length=64, description="The cluster's id or symbol.", examples=["1"]
+)
+
+
+class ClusterSymbols:
+    """Looks up clusters by symbol. All visitors share one reading for `seconds`."""
+
+    def __init__(self, platform: Platform, seconds: float) -> None:
+        self._symbols = Cache(lambda: read_symbols(platform.registry), seconds)
+
+    async def find(self, symbol: str) -> int:
+        return cluster_with_symbol(await self._symbols.get(), symbol, "GET /v1/clusters")
+
+
+async def _cluster_id(request: Request, name: Annotated[str, _ID_OR_SYMBOL]) -> int:
+    return parse_cluster_id(name) or await site_of(request).get(ClusterSymbols).find(name)
+
+
+ClusterIdPath = Annotated[int, Depends(_cluster_id)]
 AddressPath = Annotated[
     str,
     Path(

@@ -4,12 +4,12 @@ response."""
 from __future__ import annotations
 
 import asyncio
-import re
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Depends, Path, Query, Request, Response
 from fastapi.responses import JSONResponse, StreamingResponse
 
+from rackstream.chain.contracts.symbols import parse_cluster_id
 from rackstream.domain.signing.codec import address_bytes, parse_address, parse_digest
 from rackstream.domain.telemetry import manifest_pages
 from rackstream.domain.telemetry.gpu_set import GpuSet
@@ -57,11 +57,7 @@ async def _cluster_id(
         ),
     ],
 ) -> int:
-    if not re.fullmatch("-?[0-9]+", name):
-        return await reporter_of(request).queries.cluster_with_symbol(name)
-    if not 1 <= int(name) <= UINT32_MAX:
-        raise OutOfRange("id", int(name), minimum=1, maximum=UINT32_MAX)
-    return int(name)
+    return parse_cluster_id(name) or await reporter_of(request).queries.cluster_with_symbol(name)
 
 
 NamedCluster = Annotated[int, Depends(_cluster_id)]

@@ -77,6 +77,10 @@
     show(place, 'done', `Downloaded ${name}.`);
   };
 
+  const serverTime = Number(document.documentElement.dataset.now) * 1000 || Date.now();
+  const monthField = document.getElementById('month');
+  if (monthField) monthField.value ||= new Date(serverTime).toISOString().slice(0, 7);
+
   document.getElementById('key-statement')?.addEventListener('submit', (event) => {
     event.preventDefault();
     const place = event.target.closest('.claim');

@@ -416,7 +416,10 @@ async def read_lent(
     if unbooked := max(assigned - state.booked_usd6, 0):
         # The same calculation as `Facility._divide`.
         earned += shares * (((unbooked << _INDEX_FRACTION_BITS) + state.remainder) // supply)
-    owed = await facility.owed_usd6(shares, block=at)
+        # The vault's own conversion would count that income as still owed.
+        owed = await facility.debt_usd6(block=at) * shares // supply
+    else:
+        owed = await facility.owed_usd6(shares, block=at)
     claimable = earned >> _INDEX_FRACTION_BITS
     return LentReading(
         cluster_id=cluster_id,

@@ -18,6 +18,7 @@ from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.holders import HolderFlows
 from rackstream.features.portfolios.returns.investment import Investment, InvestorRole, Ledger
 from rackstream.features.portfolios.returns.lenders import LenderFlows
+from rackstream.features.portfolios.worth import Basis
 from rackstream.kit.caches import Turns
 from rackstream.types import Address, ClusterId
 
@@ -154,8 +155,8 @@ class ReturnReader:
                 cluster_id=books.cluster_id,
                 role=role,
                 ledger=ledger,
-                value_usd6=position.book_usd6 if position else 0,
-                value_basis="book value",
+                value_usd6=position.worth_usd6 if position else 0,
+                value_basis=position.basis if position else Basis.DUE,
                 valued_at=account.block.time,
             )
             found.append(investment)

@@ -1,0 +1,58 @@
+"""Computes a whole portfolio's annual return, from the cash flows of `returns/`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from rackstream.domain.revenue.rate_of_return import MIN_DAYS
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.positions import Position, PositionKind
+from rackstream.features.portfolios.returns.investment import combined_irr_bps
+from rackstream.features.portfolios.returns.reader import ReturnReader
+from rackstream.formatting import SECONDS_A_DAY, utc, yearly
+
+
+@dataclass(frozen=True)
+class AnnualReturn:
+    """The IRR since the Unix time of the first investment. `note` says what it leaves out, or why
+    it is unknown."""
+
+    irr_bps: int | None
+    since: int | None
+    note: str | None = None
+
+    def __str__(self) -> str:
+        rate = "–"
+        if self.irr_bps is not None and self.since:
+            rate = f"{yearly(self.irr_bps)} since {utc(self.since)[:10]}"
+        note = f" ({self.note})" if self.note else ""
+        return f"Annual return: {rate}{note}"
+
+
+async def read_annual_return(
+    returns: ReturnReader,
+    reading: BlockReader,
+    account: AccountReading,
+    positions: Sequence[Position],
+) -> AnnualReturn:
+    since = next((entry.time for entry in account.entries if entry.usd6 < 0), None)
+    if since is None:
+        return AnnualReturn(None, None, "no purchase on chain")
+    if reading.block.time - since < MIN_DAYS * SECONDS_A_DAY:
+        return AnnualReturn(None, since, f"shown after {MIN_DAYS} days")
+    investments = await returns.of_account(reading, account, positions)
+    priced = [found for found in investments if found.is_priced and found.ledger.flows]
+    if not priced:
+        return AnnualReturn(None, since, "transfers have no price")
+    left_out = []
+    if not all(investment.is_priced for investment in investments):
+        left_out.append("holdings with transfers")
+    if any(position.kind in (PositionKind.LENT, PositionKind.BORROWED) for position in positions):
+        left_out.append("loans against shares")
+    return AnnualReturn(
+        irr_bps=combined_irr_bps(priced),
+        since=min(investment.ledger.flows[0].time for investment in priced),
+        note=f"without {' and '.join(left_out)}" if left_out else None,
+    )

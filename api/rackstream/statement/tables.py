@@ -1,0 +1,155 @@
+"""Lays out a statement's tables, which all file formats share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from typing import Final
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.rates import MISSING
+from rackstream.statement.income_statement import (
+    Balance,
+    IncomeStatement,
+    MonthTotal,
+    Payout,
+    Trade,
+    Transfer,
+)
+
+EARNED: Final = ("day", "cluster", "share", "source", "usd", "units")
+PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to", "transaction")
+TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
+"""The columns of the trades table. Outgoing shares and dollars are negative."""
+
+TRANSFERS: Final = ("moved_at", "cluster", "share", "kind", "shares", "counterparty", "transaction")
+BALANCES: Final = (
+    "cluster",
+    "share",
+    "opening_shares",
+    "traded_shares",
+    "transferred_shares",
+    "closing_shares",
+    "opening_unclaimed_usd",
+    "earned_usd",
+    "income_paid_usd",
+    "closing_unclaimed_usd",
+)
+MONTHS: Final = ("month", "cluster", "share", "earned_usd", "income_paid_usd", "other_paid_usd")
+
+CONVERTED: Final = ("currency", "amount", "rate_day")
+"""The columns that are added to each table if the statement has a second currency."""
+
+Row = Sequence[object]
+
+
+def earned_rows(statement: IncomeStatement) -> list[Row]:
+    return [
+        (
+            day.day,
+            day.share.cluster_id,
+            day.share.symbol,
+            day.source.value,
+            *_money(day.amount_usd6),
+        )
+        for day in statement.earned
+    ]
+
+
+def paid_rows(payments: Iterable[Payout]) -> list[Row]:
+    return [
+        (
+            payout.at,
+            payout.share.cluster_id,
+            payout.share.symbol,
+            payout.kind.value,
+            *_money(payout.amount_usd6),
+            payout.paid_to,
+            to_hex(payout.tx_hash),
+        )
+        for payout in payments
+    ]
+
+
+def trade_rows(trades: Iterable[Trade]) -> list[Row]:
+    return [
+        (
+            trade.at,
+            trade.entry.cluster_id,
+            trade.entry.kind.value,
+            decimal(0 if trade.entry.kind is EntryKind.LOAN else trade.entry.units),
+            *_money(trade.entry.usd6),
+            to_hex(trade.entry.tx_hash),
+        )
+        for trade in trades
+    ]
+
+
+def _transfer_row(transfer: Transfer) -> Row:
+    movement = transfer.movement
+    return (
+        transfer.at,
+        transfer.share.cluster_id,
+        transfer.share.symbol,
+        movement.kind.value,
+        decimal(movement.units),
+        movement.counterparty,
+        to_hex(movement.tx_hash),
+    )
+
+
+def _balance_row(balance: Balance) -> Row:
+    amounts = (
+        balance.opening_units,
+        balance.traded_units,
+        balance.transferred_units,
+        balance.closing_units,
+        balance.opening_usd6,
+        balance.earned_usd6,
+        balance.claimed_usd6,
+        balance.closing_usd6,
+    )
+    return balance.share.cluster_id, balance.share.symbol, *map(decimal, amounts)
+
+
+def _month_row(total: MonthTotal) -> Row:
+    amounts = total.earned_usd6, total.income_paid_usd6, total.other_paid_usd6
+    return total.month, total.share.cluster_id, total.share.symbol, *map(decimal, amounts)
+
+
+def tables_of(
+    statement: IncomeStatement, *, names_rate_source: bool = False
+) -> dict[str, tuple[Sequence[str], list[Row]]]:
+    """Build each table's columns and rows, by title."""
+    tables: dict[str, tuple[Sequence[str], list[Row]]] = {
+        "earned": (EARNED, earned_rows(statement)),
+        "paid out": (PAID, paid_rows(statement.paid)),
+        "interest paid": (PAID, paid_rows(statement.interest_paid)),
+        "trades": (TRADES, trade_rows(statement.trades)),
+    }
+    if rates := statement.rates:
+        source = {"rate_source": rates.source} if names_rate_source else {}
+        for title, amounts in statement.amounts.items():
+            columns, rows = tables[title]
+            for index, (day, usd6) in enumerate(amounts):
+                rate = rates.on(day)
+                cells = (rate.convert_down(usd6), rate.day) if rate else (MISSING, MISSING)
+                rows[index] = (*rows[index], rates.currency, *cells, *source.values())
+            tables[title] = (*columns, *CONVERTED, *source), rows
+    # The symbol comes last, for programs that read the other columns by position.
+    columns, rows = tables["trades"]
+    trades = zip(rows, statement.trades, strict=True)
+    tables["trades"] = (*columns, "share"), [(*row, trade.symbol) for row, trade in trades]
+    tables["transfers"] = TRANSFERS, list(map(_transfer_row, statement.transfers))
+    tables["balances"] = BALANCES, list(map(_balance_row, statement.balances))
+    tables["months"] = MONTHS, list(map(_month_row, statement.months))
+    return tables
+
+
+def _money(usd6: int) -> tuple[Decimal, int]:
+    return decimal(usd6), usd6
+
+
+def decimal(millionths: int) -> Decimal:
+    return Decimal(millionths).scaleb(-6)

@@ -1,0 +1,333 @@
+"""Every headline figure is right in the second year: on pages, in REST, commands and the library.
+
+The tests share one aged platform, whose time only moves forward.
+"""
+
+import csv
+import json
+import shlex
+import sys
+import time
+from datetime import date
+from decimal import Decimal
+from subprocess import run
+
+import httpx
+import pytest
+from click.testing import CliRunner
+from pyxirr import xirr
+
+import rackstream
+from rackstream.cli.root import rackstream as root
+from rackstream.formatting import cents, dollars, yearly
+from tests.support.aged import (
+    ALICE,
+    ASK,
+    BID,
+    BOB,
+    CAROL,
+    DAN,
+    DAY,
+    EVE,
+    FORECAST,
+    MAKER,
+    SUPPLY,
+    SYMBOLS,
+    USD,
+    aged_platform,
+    counted_reports,
+)
+from tests.support.pages import dollars_after, text_of
+
+
+class Visitor:
+    """Reads an aged platform through its web server and its commands."""
+
+    def __init__(self, platform, http):
+        self._platform = platform
+        self._http = http
+        self.place = ["--rpc-url", platform.urls["chain"], f"--deployments={platform.deployments}"]
+
+    def rest(self, path):
+        """Ask until the server's caches have the newest block."""
+        while True:
+            answer = self._http.get(f"/v1{path}")
+            is_current = (
+                answer.is_success
+                and answer.json()["block"]["number"] == self._platform.web3.eth.block_number
+            )
+            if is_current:
+                return answer.json()
+            assert answer.status_code in (200, 503), answer.text
+            time.sleep(0.2)
+
+    def page(self, path, part):
+        """Reload a page while it leaves out a slow `part`."""
+        for _ in range(20):
+            text = text_of(self._http.get(path).raise_for_status().text)
+            if part in text and "still loading" not in text:
+                return text
+            time.sleep(0.5)
+        pytest.fail(f"{part!r} is not in {text}")
+
+    def command(self, line):
+        shown = CliRunner().invoke(root, [*shlex.split(line), *self.place])
+        assert shown.exit_code == 0, shown.output
+        return text_of(shown.stdout)
+
+
+@pytest.fixture(scope="module")
+def growing():
+    with aged_platform(12) as aged:
+        yield aged
+
+
+@pytest.fixture(scope="module")
+def visitor(growing):
+    with httpx.Client(base_url=growing.platform.start_pages(), timeout=120) as http:
+        yield Visitor(growing.platform, http)
+
+
+@pytest.fixture(scope="module")
+def aged(growing):
+    """The platform in the middle of its 15th month."""
+    growing.live_until(14)
+    growing.pass_days(14)
+    growing.quote(hours=24)
+    return growing
+
+
+def check_yields(aged, visitor):
+    listed = {cluster.symbol: cluster for cluster in aged.platform.clusters()}
+    for symbol, cluster in listed.items():
+        # INV earns what DAY earns, but its last invoice can be a month old, when rents were higher.
+        twin, tolerance = ("DAY", 0.03) if symbol == "INV" else (symbol, 0.001)
+        per_day = sum(day.holders_usd6 for day in aged.days[twin][-30:]) / 30
+        bps = per_day * 365 * 10_000 / (SUPPLY[symbol] * ASK * USD)
+        assert cluster.income_per_day_usd6 == pytest.approx(per_day, rel=tolerance)
+        assert cluster.yield_bps == pytest.approx(bps, rel=tolerance)
+        assert "unpaid-hours" not in [notice.kind for notice in cluster.notices]
+
+        visitor.rest(f"/clusters/{symbol}/payers")
+        rest = visitor.rest(f"/clusters/{symbol}/yield")
+        assert int(rest["measured"]["yieldBps"]) == cluster.yield_bps
+        assert int(rest["incomePerDayUsd6"]) == cluster.income_per_day_usd6
+        page = visitor.page(f"/cluster/{cluster.id}", f"Annual yield {yearly(cluster.yield_bps)}")
+        assert f"income per day {dollars(cluster.income_per_day_usd6)}" in page
+        assert "Unpaid" not in page
+    table = visitor.command("cluster view INV")
+    assert f"annual yield {listed['INV'].yield_bps / 100:.2f} %" in table
+    assert table.count("Income not checked") == 1
+    visitor.page("/cluster/3", "30 billion tokens reported in 30 days to")
+
+
+def test_yield__no_invoice_or_two_in_30_days__is_that_of_daily_payment(growing, visitor):
+    growing.finish_month()
+    growing.quote(hours=1)
+    check_yields(growing, visitor)
+
+    growing.invoice()
+    growing.live_until(14)
+    growing.quote(hours=1)
+    check_yields(growing, visitor)
+
+
+def test_yield__between_invoices__is_that_of_daily_payment(aged, visitor):
+    check_yields(aged, visitor)
+
+
+@pytest.mark.parametrize("symbol", SYMBOLS)
+def test_history__each_month__equals_the_ledger(aged, visitor, symbol):
+    history = aged.platform.history(symbol)
+    months = aged.hours_by_month(symbol)
+
+    assert [row.start for row in history.rows] == list(months)
+    for row in history.rows:
+        hours = months[row.start]
+        rents = [hour.rent_usd6 for hour in hours if hour.is_up]
+        assert row.income_usd6 == aged.income[symbol][row.start]
+        assert row.holders_usd6 == aged.holders[symbol][row.start]
+        assert row.per_share_usd6 == row.holders_usd6 // SUPPLY[symbol]
+        assert (
+            row.costs_usd6 + row.lenders_usd6 + row.reserve_usd6 + row.holders_usd6
+            == row.income_usd6
+        )
+        # The first month also has the hours of the set-up.
+        assert row.availability_bps == pytest.approx(9_900 * len(rents) / len(hours), abs=2)
+        assert row.utilisation_bps == pytest.approx(7_000 * len(rents) / len(hours), abs=25)
+        # The ledger's debt is from the month's last payment, up to a day's interest earlier.
+        assert row.debt_usd6 == pytest.approx(aged.debt[symbol][row.start], rel=0.1 / 365)
+        if symbol == "INV" and row is history.rows[-1]:
+            assert row.rent_usd6 is None
+        else:
+            assert row.rent_usd6 == pytest.approx(sum(rents) / len(rents), rel=0.01)
+    assert history.rent_trend_bps == pytest.approx(-2_200, abs=10)
+    assert len(history.outages) == (symbol == "FIN")
+    printed = json.loads(visitor.command(f"cluster history {symbol} --json"))
+    assert visitor.rest(f"/clusters/{symbol}/history") == printed
+
+
+def test_cluster__outage_and_missed_forecast__are_named_everywhere(aged, visitor):
+    forecast = aged.platform.cluster("FIN").forecast
+    days = aged.days["FIN"]
+    rent = sum(day.rent_usd6 for day in days[-30:]) / 30
+    gap = round(100 - 100 * rent * 0.7 / (FORECAST["rent"] * FORECAST["utilisation"] * USD))
+
+    assert forecast.rent_usd6 == pytest.approx(rent, abs=100)
+    assert forecast.per_share_usd6 == aged.holders["FIN"].total() // SUPPLY["FIN"]
+    # The first month had the forecast's rent, and sold 70 % of the hours instead of 75 %.
+    unsold = 24 * 8 * 0.05 * FORECAST["rent"] * USD
+    planned = (days[20].holders_usd6 + 0.9 * unsold) * len(days) / SUPPLY["FIN"]
+    assert forecast.forecast_per_share_usd6 == pytest.approx(planned, rel=0.01)
+    for text in visitor.page("/cluster/1", "Outage"), visitor.command("cluster history FIN"):
+        assert f"Revenue is now {gap}% below the issuer’s forecast." in text
+        assert f"Outage of 20 days: 6 Aug {aged.year} to 26 Aug {aged.year}." in text
+        assert "falling 22% a year, faster than the lowest estimate" in text
+    assert f"Feb {aged.year}" in visitor.page("/cluster/1?span=all", "Figures by month")
+    assert f"Feb {aged.year}" not in visitor.page("/cluster/1?span=1y", "Figures by month")
+    visitor.page("/cluster/1?span=30d", "Figures by day")
+
+
+def test_outlook__all_income_invoiced__says_so_in_words(aged, visitor):
+    table = visitor.command("cluster outlook INV")
+
+    assert "All income is invoiced" in table
+    assert "falling 22% a year" in table
+    assert "−100" not in table
+
+
+@pytest.mark.parametrize("who", [ALICE, BOB])
+def test_portfolio__gain_and_annual_return__equal_the_ledger(aged, visitor, who):
+    portfolio = aged.platform.portfolio(who)
+    value = sum(shares[who] for shares in aged.shares.values()) * BID * USD
+    flows = [flow for flow in (*aged.flows[who], (aged.now(), value)) if flow[1]]
+    invested = -sum(min(usd6, 0) for _, usd6 in flows)
+    gain = sum(usd6 for _, usd6 in flows)
+    total = portfolio.total
+
+    assert total.paid_usd6 == invested
+    # The ledger counts income at its distribution, a day before it has streamed.
+    assert total.current_gain_usd6 == pytest.approx(gain, abs=invested / 1_000)
+    assert total.paid_back_bps == pytest.approx(
+        10_000 * (gain + invested - value) / invested, abs=10
+    )
+    assert portfolio.annual_return.irr_bps == pytest.approx(10_000 * xirr(flows), abs=20)
+    path = f"/portfolio/{aged.address(who)}"
+    rest = visitor.rest(f"{path}/positions")
+    rate = yearly(rest["annualReturn"]["irrBps"])
+    assert rest["annualReturn"]["irrBps"] == portfolio.annual_return.irr_bps
+    assert f"Annual return: {rate} since" in visitor.command(f"portfolio view {who}")
+    page = visitor.page(path, f"Annual return {rate} since 1 Jan {aged.year}")
+    for shown in dollars_after("Gain +", page), int(rest["total"]["currentGainUsd6"]):
+        assert shown == pytest.approx(total.current_gain_usd6, abs=USD)
+    assert "Cluster 2" not in page
+
+
+def test_portfolio__income_by_month_and_year__equals_the_statement(aged, visitor):
+    statement = aged.platform.statement(ALICE, aged.year)
+    august = sum(row["earned_usd"] for row in statement.months if row["month"].endswith("-08"))
+    visitor.rest("/clusters/1/holders")
+
+    page = visitor.page(f"/portfolio/{aged.address(ALICE)}", "Your income by month")
+
+    assert f"Income in {aged.year} {dollars(statement.earned.usd6)}" in page
+    assert f"Aug {aged.year} {dollars(int(august * USD))}" in page
+    assert cents(statement.earned.usd6) in str(statement)
+
+
+@pytest.mark.parametrize("who", [ALICE, CAROL, DAN])
+def test_statement__consecutive_periods__reconcile_with_each_other_and_the_chain(aged, who):
+    platform = aged.platform
+    split = date(aged.year, 4, 6)
+    statements = [
+        platform.statement(who, first_day=date(aged.year, 1, 1), last_day=split - DAY),
+        platform.statement(who, first_day=split, last_day=f"{aged.year}-12-31"),
+        platform.statement(who, year=aged.year + 1),
+    ]
+
+    for rows in zip(*(statement.balances for statement in statements), strict=True):
+        symbol = rows[0]["share"]
+        shares = unclaimed = 0
+        for statement, row in zip(statements, rows, strict=True):
+            assert (row["opening_shares"], row["opening_unclaimed_usd"]) == (shares, unclaimed)
+            claims = [paid for paid in statement.paid.rows if paid["kind"] == "income"]
+            shares += column_sum([*statement.trades.rows, *statement.transfers], symbol, "shares")
+            unclaimed += column_sum(statement.earned.rows, symbol, "usd")
+            unclaimed -= column_sum(claims, symbol, "usd")
+            assert (row["closing_shares"], row["closing_unclaimed_usd"]) == (shares, unclaimed)
+        claimable = platform.contract("ClusterShare", symbol).functions.claimableUsd6
+        assert shares == aged.shares[symbol][who]
+        assert unclaimed * USD == claimable(aged.address(who)).call()
+
+
+def column_sum(rows, symbol, column):
+    return sum(row[column] for row in rows if row["share"] == symbol)
+
+
+def test_statement_command__a_finished_period__names_its_days(aged, visitor, tmp_path):
+    first, last = f"{aged.year}-07-01", f"{aged.year + 1}-01-31"
+    options = ["--account", DAN, "--from", first, "--to", last, "--out", tmp_path / "dan.csv"]
+
+    done = run(
+        [sys.executable, "-m", "rackstream", "statement", *options, *visitor.place],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert done.stdout.startswith(f"{first} to {last}: $"), done.stderr
+    (gift,) = csv.DictReader((tmp_path / "dan-transfers.csv").read_text().splitlines())
+    assert (gift["kind"], Decimal(gift["shares"])) == ("transfer in", 200)
+    assert gift["counterparty"] == aged.address(CAROL)
+
+
+@pytest.mark.parametrize(("line", "days"), [("cluster view 2", 110), ("cluster uptime 2", 4)])
+def test_command__old_cluster__reads_only_recent_reports(aged, visitor, line, days):
+    with counted_reports() as reports:
+        visitor.command(line)
+
+    assert 0 < len(reports) <= 24 * days
+
+
+def test_uptime__many_days__lists_all_hours_and_prints_days(aged):
+    uptime = aged.platform.uptime("DAY", days=60)
+
+    assert len(uptime.hours) == 60 * 24
+    assert len(str(uptime).splitlines()) < 90
+
+
+def test_portfolio__only_a_gift__has_no_gain(aged, visitor):
+    portfolio = aged.platform.portfolio(DAN)
+
+    assert (portfolio.total.current_gain_usd6, portfolio.annual_return.irr_bps) == (None, None)
+    visitor.page(f"/portfolio/{aged.address(DAN)}", "Gain – cost unknown")
+
+
+@pytest.mark.parametrize("has_bids", [True, False])
+def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
+    platform = aged.platform
+    if not has_bids:
+        aged.pass_days(2)
+
+    def gains(who):
+        total = platform.portfolio(who).total
+        return total.current_gain_usd6, total.known_gain_usd6
+
+    before, _ = gains(EVE)
+    aged.trade(EVE, "FIN", 100, ASK)
+    spread = 100 * (ASK - BID) * USD if has_bids else 0
+    assert gains(EVE)[0] == pytest.approx(before - spread, abs=USD)
+
+    before = [*gains(ALICE), *gains(EVE)]
+    platform.as_account(ALICE).claim().send()
+    aged.give(ALICE, "FIN", EVE, 120 + has_bids)
+    assert [*gains(ALICE), *gains(EVE)] == pytest.approx(before, abs=USD)
+
+
+def test_transfer__as_many_shares_as_an_earlier_sale__is_no_repetition(aged):
+    maker = aged.platform.as_account(MAKER)
+    assert maker.transfer("DAY", BOB, 100).send().transactions
+
+    assert f"on {aged.now():%Y-%m-%d}" in str(maker.transfer("DAY", BOB, 100))
+    with pytest.raises(rackstream.RackstreamError, match="the share contract itself"):
+        maker.transfer("DAY", aged.platform.contract("ClusterShare", "DAY").address, 1)
