@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass
 from decimal import Decimal
 from hashlib import sha256
 from pathlib import Path
@@ -77,7 +78,8 @@ class Cells(NamedTuple):
     provider: str
 
 
-class Spend(NamedTuple):
+@dataclass(slots=True)
+class Spend:
     """One row: a request, or an entity's total for a day.
 
     Attributes:
@@ -149,12 +151,17 @@ class SpendFile:
     def counts(self, spend: Spend) -> dict[str, int]:
         """Parse those of a row's `requests`, `input` and `output` that the file states."""
         cells = spend.cells
-        texts = {"requests": cells.requests, "input": cells.input, "output": cells.output}
-        if cells.cached.casefold() == "true":
-            # LiteLLM answered from its cache, so no GPU worked for these tokens.
-            texts |= {"input": "0", "output": "0"}
-        counts = {key: self._count(texts[key], spend.row) for key in texts if key in self.columns}
-        return counts | {"requests": 1} if self.is_log else counts
+        counts = {}
+        if self.is_log:
+            counts["requests"] = 1
+        elif "requests" in self.columns:
+            counts["requests"] = self._count(cells.requests, spend.row)
+        # No GPU worked for the tokens of an answer from LiteLLM's cache.
+        is_cached = cells.cached.casefold() == "true"
+        for key, text in (("input", cells.input), ("output", cells.output)):
+            if key in self.columns:
+                counts[key] = 0 if is_cached else self._count(text, spend.row)
+        return counts
 
     def _requests(self) -> Iterator[Spend]:
         for row, at_us, texts in TimedRows(self._rows):

@@ -156,7 +156,8 @@ class _Sales:
 
     def _add_sale(self, file: SpendFile, spend: Spend) -> None:
         usage = self._usage_of(spend)
-        usage.counts.update(file.counts(spend))
+        for key, count in file.counts(spend).items():
+            usage.counts[key] += count
         if not spend.dollars:
             return
         if not usage.dollars:
