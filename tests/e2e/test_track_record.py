@@ -328,6 +328,7 @@ def test_transfer__as_many_shares_as_an_earlier_sale__is_no_repetition(aged):
     maker = aged.platform.as_account(MAKER)
     assert maker.transfer("DAY", BOB, 100).send().transactions
 
-    assert f"on {aged.now():%Y-%m-%d}" in str(maker.transfer("DAY", BOB, 100))
+    with pytest.raises(rackstream.RackstreamError, match=f"on {aged.now():%Y-%m-%d}"):
+        maker.transfer("DAY", BOB, 100)
     with pytest.raises(rackstream.RackstreamError, match="the share contract itself"):
         maker.transfer("DAY", aged.platform.contract("ClusterShare", "DAY").address, 1)

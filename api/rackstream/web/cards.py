@@ -13,6 +13,7 @@ from rackstream.features.notices.notice import Notice
 from rackstream.features.notices.protections import Protection
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
+from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.trades.routes import priced_clusters
 from rackstream.features.trades.yields import PricedCluster
@@ -26,6 +27,7 @@ class Card:
     priced: PricedCluster
     offering: OfferingPage | None
     outlook: Outlook | None
+    delivery: Delivery | None
     notices: Sequence[Notice]
     protections: Sequence[Protection]
     loans: Sequence[LoanReading]
@@ -53,6 +55,7 @@ async def read_cards(
             if offering
             else None,
             outlook=found.outlook if found else None,
+            delivery=found.delivery if found else None,
             notices=notices,
             protections=protections,
             loans=lendable,
