@@ -29,6 +29,7 @@ from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
+from rackstream.features.sales import own_gateways
 from rackstream.hosting import environment, gas, keystores, parties, programs, status, successors
 from rackstream.hosting.alarms import Alarms
 from rackstream.hosting.checks.chain import check_chain
@@ -230,6 +231,10 @@ async def _monitor(config: Config, supervisors: list[Supervisor], say: Say) -> l
     """Monitor the services until a key is due for rotation or a command requests a pause. Return
     the names of the services whose keys must be rotated now."""
     platform = status.platform_of(config)
+    if gateway_url := programs.urls_of(config).get("gateway"):
+        # Only `cluster sales` reads it, so a read-only home must not stop the services.
+        with suppress(OSError):
+            own_gateways.remember(platform, gateway_url)
     has_changed = asyncio.Event()
     remedies: dict[str, set[str]] = {}
     submitted: set[bytes] = set()
