@@ -332,3 +332,18 @@ def test_transfer__as_many_shares_as_an_earlier_sale__is_no_repetition(aged):
         maker.transfer("DAY", BOB, 100)
     with pytest.raises(rackstream.RackstreamError, match="the share contract itself"):
         maker.transfer("DAY", aged.platform.contract("ClusterShare", "DAY").address, 1)
+
+
+def test_portfolio__retired_cluster__is_worth_its_reserve_until_that_is_paid(aged, visitor):
+    platform = aged.platform
+    visitor.command("cluster retire DAY --account TEST::0 --yes")
+    _, before, _ = platform.portfolio(ALICE).positions
+
+    platform.advance(hours=2)
+    platform.distribute("DAY").send()
+    platform.advance(days=2)
+
+    _, after, _ = platform.portfolio(ALICE).positions
+    assert (before.book_usd6 > 300 * USD, after.book_usd6) == (True, 0)
+    assert before.current_gain_usd6 == pytest.approx(after.current_gain_usd6, abs=USD)
+    assert sum(row.reserve_usd6 for row in platform.history("DAY").rows) == 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import builtins
-from datetime import timedelta
+from datetime import date, timedelta
 from pathlib import Path
 from typing import Any, Final
 
@@ -239,12 +239,20 @@ class InvestorConsole(VerbConsole):
         file: str | Path | None = None,
         currency: str | None = None,
         rates: str | Path | None = None,
-        **days: Any,
+        first_day: str | date | None = None,
+        last_day: str | date | None = None,
     ) -> object:
         if isinstance(who, int) and year is None:
             who, year = None, who
         return self._reading().statement(
-            year, self._address(who), zone=zone, file=file, currency=currency, rates=rates, **days
+            year,
+            self._address(who),
+            zone=zone,
+            file=file,
+            currency=currency,
+            rates=rates,
+            first_day=first_day,
+            last_day=last_day,
         )
 
     @declare_verb("sweep(1)")

@@ -124,6 +124,19 @@ def test_close_and_withdraw__keeper_is_first__succeed(
     assert life.system.stablecoin.balanceOf(relayer) == 50_000 * USD
 
 
+def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(terminal, owned, life, relayer):
+    life.give_usd(relayer, 260_000 * USD)
+    terminal.ok("income pay 1 --dollars 10000", relayer)
+    terminal.ok("income distribute 1")
+    reserve = dollars(life.system.waterfall.state(1).reserveAssigned)
+    days_later(70)
+    terminal.ok("auction enforce 1 --amount 250000", relayer)
+    days_later(31)
+
+    for line in "auction close 1", "cluster view 1":
+        assert f"Its reserve of {reserve} is still to be paid out" in text_of(terminal.ok(line))
+
+
 def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     owned, life, keep, relayer, guardian
 ):
