@@ -360,7 +360,8 @@ class InvestingVerbs:
     def cure(self, cluster_id: ClusterName, *, pay_rest: bool = False) -> Order:
         """Pay a late loan with the cluster's own waiting money, and end its forced auction.
 
-        With `pay_rest`, you pay what is still missing. You do not get it back.
+        With `pay_rest`, you pay what is still missing. You do not get it back. If money is moved
+        first, `send` then raises NewTerms: print the order for the exact amount, and send it again.
         """
         return self._runner.order(
             auctions.cure,

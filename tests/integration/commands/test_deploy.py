@@ -44,7 +44,7 @@ async def test_deploy__gas_cap_of_eip_7825__deploys_everything(node, tmp_path):
     first, second = await deploy(tmp_path, node.url), await deploy(tmp_path, node.url)
 
     assert list(first["contracts"]) == first["missing"]
-    assert (len(second["contracts"]), second["steps"]) == (20, [])
+    assert (len(second["contracts"]), second["steps"]) == (21, [])
 
 
 async def test_deploy__node_that_lags__leaves_a_record_that_verifies(node, tmp_path):

@@ -91,5 +91,5 @@ def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: boo
     if is_forced:
         later.append("End the auction.")
     title = f"Distribute the waiting money of cluster {cluster_id}"
-    summary = Summary(title, waiting.moved_usd6, [("You pay", "only the network fee")])
+    summary = Summary(title, waiting.moved_usd6, [("This step costs you", "only the network fee")])
     return Plan(waiting.steps, terms, later=later, summary=summary)

@@ -73,7 +73,11 @@ def describe_waiting(money: WaitingMoney) -> str:
         "stuck payments": money.stuck_usd6,
         "undistributed income": money.undistributed_usd6,
     }
-    parts = [f"{dollars(usd6)} of {name}" for name, usd6 in amounts.items() if usd6 >= MIN_USD6]
+    parts = [
+        f"{dollars(usd6, decimals=0)} of {name}"
+        for name, usd6 in amounts.items()
+        if usd6 >= MIN_USD6
+    ]
     return f"The cluster’s own money is waiting: {'; '.join(parts)}." if parts else ""
 
 

@@ -116,7 +116,7 @@ def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(
     days_later(10)
 
     shown = terminal.ok("cluster view 1")
-    assert "$8,000.00 of stuck payments; $9,000.00 of undistributed income" in shown
+    assert "$8,000 of stuck payments; $9,000 of undistributed income" in shown
     terminal.ok("auction cure 1")
 
     assert system.waterfall.state(1).received == 17_000 * USD
