@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from pathlib import Path
 
 from tests.architecture.tree import ROOT, SERVICES, files, python_imports, python_tree, short
@@ -63,6 +64,7 @@ MAY_IMPORT = {
     "store": DOMAIN,
     "archive": DOMAIN,
     "tables": DOMAIN,
+    "fleet": DOMAIN,
     "recordings": {"tables", *DOMAIN},
     "database_url": set(),
     "settings": {"keys", "database_url", *DOMAIN},
@@ -73,22 +75,23 @@ MAY_IMPORT = {
     "deployment": {"chain", *DOMAIN},
     "kit": {"deployment", "index", "service", "chain", "keys", *DOMAIN},
     "features": {
-        "kit", "deployment", "audit", "index", "service", "chain", "tables", "keys", *DOMAIN,
+        "kit", "deployment", "audit", "index", "service", "chain", "tables", "keys", "fleet",
+        *DOMAIN,
     },
-    "access": {"features", "chain", *DOMAIN},
+    "access": {"chain", *DOMAIN},
     "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
     "client": {"chain", "keys", *DOMAIN},
     "mcp": {"client", *DOMAIN},
     "statement": {"features", "chain", *DOMAIN},
     "ngram": {"service", "recordings", *DOMAIN},
-    "oracle": {"features", "service", "audit", "archive", "store", "chain", "keys", *DOMAIN},
-    "gateway": {"features", "service", "audit", "store", "chain", *DOMAIN},
+    "oracle": {"service", "audit", "archive", "store", "chain", "keys", *DOMAIN},
+    "gateway": {"fleet", "service", "audit", "store", "chain", *DOMAIN},
     "keeper": {"features", "kit", "service", "store", "chain", *DOMAIN},
     "admissions": {"features", "service", "store", "chain", *DOMAIN},
     "web": {"features", "kit", "index", "service", "audit", "statement", "chain", "keys", *DOMAIN},
     "notify": {"features", "kit", "chain"},
     "hosting": {
-        "notify",
+        "notify", "fleet",
         "features", "kit", "agent", "settings", "service", "chain", "store", "recordings", "keys",
         *DOMAIN,
     },
@@ -99,7 +102,7 @@ MAY_IMPORT = {
     "library": {"features", "kit", "deployment", "statement", "service", "chain", "keys", *DOMAIN},
     "console": {"library", "cli", "features", "kit", "deployment", "chain", *DOMAIN},
     "dev": {
-        "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
+        "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store", "fleet",
         "hosting", "recordings", "tables", "keys", "library", "agent", "service", *DOMAIN,
     },
     "backtesting": {"library", "features", "kit", "agent", "recordings", "tables", *DOMAIN},
@@ -232,6 +235,23 @@ def test_imports__between_rooms__only_as_the_table_allows():
         for path in _sources()
         for module in sorted(_imports(path))
         if _room(module) not in _allowed(_name(path))
+    ]
+    assert not wrong
+
+
+def test_core__as_the_map_lists_it__imports_nothing_outside_the_core():
+    core_table = (ROOT / "api" / "README.md").read_text().partition("## Extensions")[0]
+    core = set(re.findall(r"`rackstream/(\w+)/`", core_table))
+    assert {"oracle", "agent", "gateway"} <= core
+    assert "features" not in core
+
+    core |= BASE | {"keys", "database_url", "service_command"}
+    wrong = [
+        f"{_name(path)} imports {module}"
+        for path in files("api/rackstream", ".py")
+        if _name(path).split("/")[0] in core
+        for module in sorted(_imports(path))
+        if module.split("/")[0] not in core
     ]
     assert not wrong
 

@@ -10,13 +10,13 @@ from rackstream.chain import contract_releases, deployments
 from rackstream.chain.abi import encode
 from rackstream.chain.contracts import ZERO_ADDRESS, Stablecoin
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.leases.book import LeaseReader
+from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import TransactionReceipt
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.features.leases.contract import LeaseOffer, Leases
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.types import LOCAL_CHAIN_ID, ZERO_DIGEST, Address, ClusterId, Epoch, GpuId
 from tests.support.reporting import GENESIS, World
 

@@ -21,8 +21,8 @@ from rackstream.access.hook_runner import HookRunner
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.leases.contract import Leases
 from rackstream.errors import ConfigurationError, Unavailable
-from rackstream.features.leases.contract import Leases
 from rackstream.logs import log_as_json
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
 from rackstream.settings import AccessSettings

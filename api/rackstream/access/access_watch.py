@@ -12,11 +12,11 @@ from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import ClusterRegistry
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainBehind, ChainError, Unavailable
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.types import ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)

@@ -23,13 +23,13 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, InvalidInput, Malformed
 from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.payments.fleet_file import (
+from rackstream.features.platform.rollout import ROLES
+from rackstream.fleet.fleet_file import (
     parse_image_tokens,
     parse_images,
     parse_slots,
     server_url,
 )
-from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
 from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat

@@ -10,10 +10,10 @@ from typing import Any, Final, NamedTuple
 from rackstream.config_files import read_text
 from rackstream.domain.payments.prices import Quote, SignedQuote
 from rackstream.errors import BadSignature, Incoherent, NotFound, UpstreamUnavailable
-from rackstream.features.payments import fleet_file
-from rackstream.features.payments.fleet_file import Server
-from rackstream.features.payments.model_servers import ModelServer, discover
 from rackstream.features.payments.plans import quote_message
+from rackstream.fleet import fleet_file
+from rackstream.fleet.fleet_file import Server
+from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import SECONDS_A_DAY, price
 from rackstream.hosting.config import Config, Sale
 from rackstream.kit.cli.run import Run

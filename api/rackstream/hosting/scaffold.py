@@ -28,9 +28,9 @@ from rackstream.features.clusters import gpu_manifests
 from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.features.clusters.spec_changes import spec_at
 from rackstream.features.clusters.template import cluster_lines, line
-from rackstream.features.payments.model_servers import ModelServer, discover
 from rackstream.features.platform.joining import join
 from rackstream.features.platform.rollout import ROLES
+from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
 from rackstream.hosting.checks.risks import NO_LOCKS

@@ -28,8 +28,8 @@ from rackstream.chain.platform import Platform
 from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
-from rackstream.features.payments.model_servers import Kind
 from rackstream.features.sales import own_gateways
+from rackstream.fleet.model_servers import Kind
 from rackstream.hosting import environment, gas, keystores, parties, programs, status, successors
 from rackstream.hosting.alarms import Alarms
 from rackstream.hosting.checks.chain import check_chain

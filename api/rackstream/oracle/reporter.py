@@ -14,6 +14,7 @@ from rackstream.archive.files import Archive
 from rackstream.audit.chips.history import ChipHistory
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.node import Node
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
@@ -30,8 +31,6 @@ from rackstream.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from rackstream.features.leases.reader.book import LeaseReader
-from rackstream.features.reporters.finalizing import next_finalization
 from rackstream.oracle.monitoring.gauges import Gauges
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS, Health
 from rackstream.oracle.monitoring.metrics import Metrics
@@ -66,6 +65,7 @@ from rackstream.oracle.samples.proof_exchange import ProofExchange, known_roster
 from rackstream.oracle.samples.shard_closer import ShardCloser
 from rackstream.oracle.samples.sharded_evidence import ShardedEvidence
 from rackstream.oracle.samples.workers import Workers
+from rackstream.service.finalizing import next_finalization
 from rackstream.service.lifecycle import Loop
 from rackstream.service.runtime import Runtime
 from rackstream.service.transactions.signers import SigningAccount

@@ -13,8 +13,8 @@ import pytest
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import MARKET
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
-from rackstream.features.leases.reader.book import LeaseReader
 from tests.support.own_node import Node
 
 CHAIN_ID = 84_532

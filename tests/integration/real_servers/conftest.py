@@ -13,8 +13,8 @@ import httpx
 import pytest
 
 from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
-from rackstream.features.payments import fleet_file
-from rackstream.features.payments.model_servers import ModelServer, discover
+from rackstream.fleet import fleet_file
+from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.model_servers import installed_servers
 from tests.support.ports import standing_ports

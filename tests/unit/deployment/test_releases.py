@@ -14,6 +14,7 @@ from ape.api import AccountAPI
 from rackstream.chain import deployments
 from rackstream.chain.contract_releases import load
 from rackstream.chain.deployments import MARKET, ContractRecord
+from rackstream.chain.leases.book import read_book
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import recording
 from rackstream.chain.roles import REPLACEMENT_ROLE
@@ -21,7 +22,6 @@ from rackstream.deployment.artifacts import current
 from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.leases.reader.book import read_book
 from rackstream.features.platform.rollout import RoleHolders
 from tests.support.borrowing import offer_and_borrow
 from tests.support.commands import Terminal

@@ -9,7 +9,7 @@ from PIL import Image
 
 from rackstream.domain.payments.prices import Price
 from rackstream.errors import InvalidInput, Oversized
-from rackstream.features.payments.model_servers import Report, Software
+from rackstream.fleet.model_servers import Report, Software
 from rackstream.gateway.inference.content.images import parse_image
 from rackstream.gateway.inference.request import MAX_TEXT_BYTES, Endpoint, InferenceRequest
 from rackstream.gateway.inference.upstream import UpstreamAnswered

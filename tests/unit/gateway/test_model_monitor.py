@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from rackstream.errors import RackstreamError
-from rackstream.features.payments.model_servers import NOT_FOR_SALE, Kind, probe_images, probe_kind
+from rackstream.fleet.model_servers import NOT_FOR_SALE, Kind, probe_images, probe_kind
 from tests.support.simulated_fleet import Server, SimulatedGateway, simulated
 from tests.unit.gateway.test_fleet import fleet, served_model
 from tests.unit.gateway.test_server_monitor import keep_busy

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from rackstream.errors import InvalidInput, UpstreamUnavailable
-from rackstream.features.payments.model_servers import Kind, Model, ModelServer
+from rackstream.fleet.model_servers import Kind, Model, ModelServer
 from rackstream.hosting import config, prices, programs
 from tests.support.hosting import edit, run
 

@@ -15,6 +15,8 @@ from functools import partial
 import httpx
 
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.chain.leases.book import LeaseReader
+from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.deadline import Deadline
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
@@ -22,8 +24,6 @@ from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.errors import NoStatement
-from rackstream.features.leases.contract import LeaseOffer, Leases
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.formatting import SECONDS_A_DAY

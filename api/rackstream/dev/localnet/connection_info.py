@@ -15,7 +15,7 @@ from rackstream.dev.localnet.services import GatewayOptions, ServiceProcesses
 from rackstream.dev.localnet.setup.own_cluster import Sale
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.errors import ConfigurationError
-from rackstream.features.payments.model_servers import Kind
+from rackstream.fleet.model_servers import Kind
 from rackstream.formatting import price
 from rackstream.kit.cli import profiles
 from rackstream.types import EPOCH_SECONDS

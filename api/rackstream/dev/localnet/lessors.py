@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from rackstream.chain.leases.book import LeaseBook, read_book
+from rackstream.chain.leases.contract import Leases
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.setup import offers
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.leases import plans
-from rackstream.features.leases.contract import Leases
-from rackstream.features.leases.reader.book import LeaseBook, read_book
 from rackstream.types import GpuId
 
 _HOST = "gpus.example"

@@ -15,13 +15,13 @@ from typing import Final
 
 from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, WaterfallState
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.income.plans.waterfall import distribution_step
-from rackstream.features.leases.contract import Leases
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.loans import LoanReading
 from rackstream.features.payments.plans import forwarding

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
+from rackstream.chain.leases.book import read_book
 from rackstream.chain.platform import Platform
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.gpu_lease import GpuLease
@@ -16,7 +17,6 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Duplicated, Oversized, UnknownGpu
 from rackstream.features.leases.messages import LeaseRefused, hour_text
-from rackstream.features.leases.reader.book import read_book
 from rackstream.types import Epoch, GpuId
 
 

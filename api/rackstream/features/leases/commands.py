@@ -56,9 +56,9 @@ lease = Noun("lease", "Offer, rent and settle GPUs. Missing GPU time is refunded
 async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> None:
     """List the open offers, cheapest first, and the leases that are not settled."""
     from rackstream.chain.contracts import ZERO_ADDRESS
+    from rackstream.chain.leases.book import read_book
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.features.leases import descriptions, plans, schemas
-    from rackstream.features.leases.reader.book import read_book
 
     book = await read_book(run.platform)
     now = await run.platform.now()
@@ -86,9 +86,9 @@ async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> 
 @_lease_argument
 async def view(run: Run, lease_id: int) -> None:
     """Show a lease, including where to log in and every refund."""
+    from rackstream.chain.leases.contract import Leases
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.features.leases import descriptions, schemas
-    from rackstream.features.leases.contract import Leases
     from rackstream.features.leases.reader.cache import LeaseCache
 
     platform = run.platform
@@ -138,10 +138,10 @@ async def offer(
     again: bool,
 ) -> None:
     """Offer a cluster's GPUs for rent."""
+    from rackstream.chain.leases.book import OFFER_ID_DIGITS
+    from rackstream.chain.leases.contract import Leases
     from rackstream.config_files import sha256_of
     from rackstream.features.leases import plans
-    from rackstream.features.leases.contract import Leases
-    from rackstream.features.leases.reader.book import OFFER_ID_DIGITS
 
     end_fee_bps, finer = divmod(end_fee, _MILLIONTHS_A_BPS)
     if finer or end_fee_bps > BPS:
@@ -169,8 +169,8 @@ async def offer(
 @_offer_argument
 async def cancel(run: Run, offer_id: str) -> None:
     """Cancel the unrented part of an offer. Existing leases continue."""
+    from rackstream.chain.leases.book import read_book
     from rackstream.features.leases import plans
-    from rackstream.features.leases.reader.book import read_book
 
     posted = (await read_book(run.platform)).offer(offer_id)
     await run.send(await plans.plan_cancellation(run.platform, run.address, posted))
@@ -196,9 +196,9 @@ async def rent(
     again: bool,
 ) -> None:
     """Rent GPUs and pay in advance. The contract holds the rent until the hours are settled."""
+    from rackstream.chain.leases.contract import Leases
     from rackstream.config_files import sha256_of
     from rackstream.features.leases import files, plans
-    from rackstream.features.leases.contract import Leases
 
     if ssh_key is not None and run.mode.sender is not None:
         raise click.UsageError("with --from, rent first, then use `lease set-key` for --ssh-key")
@@ -304,9 +304,9 @@ async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bo
 
     Keepers do this every day.
     """
+    from rackstream.chain.leases.book import read_book
+    from rackstream.chain.leases.contract import Leases
     from rackstream.features.leases import descriptions, plans, schemas
-    from rackstream.features.leases.contract import Leases
-    from rackstream.features.leases.reader.book import read_book
 
     if bool(reporter) == overdue:
         raise click.UsageError("give either --reporter for each reporter, or --overdue")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.leases.book import LeaseBook, PostedLeaseOffer
+from rackstream.chain.leases.contract import LeaseOffer
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.errors import InvalidInput
-from rackstream.features.leases.contract import LeaseOffer
 from rackstream.features.leases.messages import hour_text
-from rackstream.features.leases.reader.book import LeaseBook, PostedLeaseOffer
 from rackstream.formatting import counted, percent, price, utc
 from rackstream.types import BPS, Epoch
 

@@ -8,6 +8,8 @@ from typing import Final
 import httpx
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.leases.book import PostedLeaseOffer, read_book
+from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
@@ -16,10 +18,8 @@ from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Malformed
 from rackstream.features.clusters.reader.assurance import assurance_term
-from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
 from rackstream.features.leases.messages import NOT_RECOVERABLE, LeaseRefused, hour_text
-from rackstream.features.leases.reader.book import PostedLeaseOffer, read_book
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks

@@ -8,10 +8,10 @@ from typing import Literal
 from pydantic import Field
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.leases.book import PostedLeaseOffer
 from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease, LeasePhase, LeaseSettlement
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.leases.reader.price_index import (
     MIN_LEASES,

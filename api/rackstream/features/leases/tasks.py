@@ -20,6 +20,8 @@ from typing import Final
 
 import httpx
 
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
+from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
@@ -28,8 +30,6 @@ from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import NoStatement
-from rackstream.features.leases.contract import Leases
-from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.shares.refund_risks import RefundRisk, RefundRisks
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinder

@@ -5,12 +5,12 @@ from __future__ import annotations
 from math import ceil
 from typing import Final
 
+from rackstream.chain.leases.book import LeaseReader
+from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
 from rackstream.errors import Conflict, InvalidInput, NotAuthorised, OutOfRange
-from rackstream.features.leases.contract import Leases
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.power.reader import (
     Payment,

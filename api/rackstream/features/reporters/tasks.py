@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from rackstream.features.reporters.finalizing import next_finalization
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskFinder
+from rackstream.service.finalizing import next_finalization
 
 
 class FinalizeTasks(TaskFinder):

@@ -47,7 +47,7 @@ from rackstream.errors import (
     NotFound,
     UpstreamUnavailable,
 )
-from rackstream.features.payments.fleet_file import (
+from rackstream.fleet.fleet_file import (
     DEFAULT_IMAGE_TOKENS,
     parse_image_tokens,
     parse_images,

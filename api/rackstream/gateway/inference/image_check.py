@@ -11,7 +11,7 @@ from collections import OrderedDict
 from http import HTTPStatus
 from typing import Final
 
-from rackstream.features.payments.model_servers import Kind, probe
+from rackstream.fleet.model_servers import Kind, probe
 from rackstream.gateway.inference.answers import CONTEXT_EXCEEDED, request_error, suspected_error
 from rackstream.gateway.inference.content.attachments import Attachments
 from rackstream.gateway.inference.content.images import Image

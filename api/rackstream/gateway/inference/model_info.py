@@ -29,7 +29,7 @@ from pydantic_core import to_json
 
 from rackstream.domain.payments.reported_weights import ReportedWeights
 from rackstream.errors import UpstreamUnavailable
-from rackstream.features.payments.model_servers import (
+from rackstream.fleet.model_servers import (
     SOLD_KINDS,
     Ask,
     Kind,

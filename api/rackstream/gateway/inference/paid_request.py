@@ -24,7 +24,7 @@ from rackstream.clock import Clock
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.errors import Malformed, UpstreamFault, UpstreamUnavailable
-from rackstream.features.payments.model_servers import (
+from rackstream.fleet.model_servers import (
     Kind,
     Software,
     completion_probe,

@@ -17,7 +17,7 @@ from rackstream.chain.views import ClusterStatus
 from rackstream.clock import SystemClock
 from rackstream.domain.payments.prices import BPS, SignedQuote
 from rackstream.errors import ConfigurationError, ContractReverted, UpstreamUnavailable
-from rackstream.features.payments.model_servers import (
+from rackstream.fleet.model_servers import (
     NOT_FOR_SALE,
     SOLD_KINDS,
     Ask,

@@ -10,7 +10,7 @@ import httpx
 
 from rackstream.domain.payments.model_statement import ModelStatement
 from rackstream.errors import UpstreamUnavailable
-from rackstream.features.payments.model_servers import asker
+from rackstream.fleet.model_servers import asker
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import read_weights
 from rackstream.service.preflight.findings import Finding, good, noted, unchecked

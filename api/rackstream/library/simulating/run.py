@@ -17,12 +17,12 @@ from math import ceil
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, ClusterStatus, WaterfallState
 from rackstream.domain.revenue.debt_service import coverage_down
 from rackstream.errors import Conflict
 from rackstream.features.clusters import gpu_manifests
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.shortcuts.business_days import (
     Business,
     PlannedDay,

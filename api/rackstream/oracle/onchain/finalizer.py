@@ -11,7 +11,7 @@ Anybody may call `finalize`, and one call is enough, so the reporters take turns
    this machine's clock is ahead of the chain's), do nothing.
 4. Otherwise call `finalize`, which finalizes every epoch whose dispute window is over. If two
    accounts call it at the same time, the second call has no effect and costs little gas.
-   `features/reporters/finalizing.py` keeps a long backlog from overrunning an acceptance test.
+   `service/finalizing.py` keeps a long backlog from overrunning an acceptance test.
 """
 
 from __future__ import annotations

@@ -20,13 +20,13 @@ from typing import Final
 import structlog
 
 from rackstream.archive.files import Archive, gpus_name, proposal_name, shard_name
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.clock import Clock
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_window_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS
 from rackstream.domain.telemetry.shards import Selection
 from rackstream.errors import ArchiveUnavailable, ChainError, Conflict, Unavailable
-from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.monitoring.metrics import Metrics
 from rackstream.oracle.onchain.chain_watch import ChainWatch

@@ -20,12 +20,12 @@ from typing import Final
 
 import structlog
 
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.domain.leases.delivery import assign_gpus, missing_gpu_seconds_up
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainError, NotFound, Unavailable
-from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.oracle.errors import NothingToState
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.queries.report_indexer import ReportIndexer

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from rackstream.chain.leases.book import read_book
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.features.leases import plans
-from rackstream.features.leases.reader.book import read_book
 from rackstream.types import STILL_IN_SERVICE_MS
 from tests.support.gpu_leases import MIRA
 from tests.support.oracle import let_name_reporters

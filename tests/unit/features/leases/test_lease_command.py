@@ -5,11 +5,11 @@ from __future__ import annotations
 import httpx
 import pytest
 
+from rackstream.chain.leases.book import read_book
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.leases import plans
-from rackstream.features.leases.reader.book import read_book
 from tests.support.gpu_leases import NOAH, answer_of, public_key
 from tests.support.scenario import travel_to, travel_to_epoch
 

@@ -13,6 +13,7 @@ from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import MetricsOracle
+from rackstream.chain.leases.book import LeaseReader, read_book
 from rackstream.chain.platform import Platform
 from rackstream.chain.roles import TRANSFER_AGENT, over
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
@@ -21,7 +22,6 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
 from rackstream.features.leases import plans
-from rackstream.features.leases.reader.book import LeaseReader, read_book
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.monitors.lease_monitor import DRAIN_SECONDS, LeaseMonitor
 from tests.support.enforcement import ALL, REFERENCE, attest_replacement

@@ -7,8 +7,8 @@ from click.testing import CliRunner
 
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.errors import NotFound
-from rackstream.features.payments import fleet_file
 from rackstream.features.payments.commands.models import model
+from rackstream.fleet import fleet_file
 
 
 def test_remove_server__one_model_then_all__leaves_the_others(tmp_path):

@@ -10,7 +10,7 @@ from rackstream.domain.payments.prices import Price, gateway_domain
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.errors import Malformed
 from rackstream.features.payments import plans
-from rackstream.features.payments.fleet_file import Server, put_quote
+from rackstream.fleet.fleet_file import Server, put_quote
 from rackstream.gateway.inference.fleet import load_fleet
 from tests.unit.gateway.test_fleet import served_model, written
 

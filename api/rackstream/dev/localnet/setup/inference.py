@@ -15,9 +15,9 @@ from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.dev.localnet.services import GatewayOptions
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote
-from rackstream.features.payments import fleet_file
 from rackstream.features.payments import plans as payments
 from rackstream.features.payments.reader import find_model
+from rackstream.fleet import fleet_file
 from rackstream.types import Address, ClusterId
 
 _OPERATOR = dev_accounts.account(dev_accounts.OPERATOR)

@@ -22,8 +22,8 @@ from rackstream.domain.payments.prices import Price
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.gpu_models import gpu_model_or_guess
-from rackstream.features.payments import fleet_file
-from rackstream.features.payments.model_servers import ModelServer, discover
+from rackstream.fleet import fleet_file
+from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.hosting import hardware
 from rackstream.hosting.hardware import Hardware
 from rackstream.types import EPOCH_SECONDS, ClusterId

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
 from rackstream.features.leases.reader.price_index import IndexedLease, NewLeaseReader
 from rackstream.kit.caches import BLOCKS_KEPT, cached

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.leases.contract import Leases
 from rackstream.chain.platform import Platform
-from rackstream.features.leases.contract import Leases
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,11 +19,11 @@ from typing import Final
 
 from rackstream.chain.contracts import RelatedParties
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.leases.book import LeaseBook
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.features.leases.reader.book import LeaseBook
 from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
 from rackstream.types import Address, ClusterId
 

@@ -111,7 +111,8 @@ async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | Non
     """Sign a statement about a model's licence, training data and evaluations. FILE is JSON."""
     from rackstream.config_files import read_json
     from rackstream.domain.payments.model_statement import SignedModelStatement
-    from rackstream.features.payments import fleet_file, plans, reader
+    from rackstream.features.payments import plans, reader
+    from rackstream.fleet import fleet_file
 
     content = read_json(statement)
     draft = await plans.draft_statement(run.platform, run.address, name, content)
@@ -225,7 +226,8 @@ async def quote(
     base prices. As the load grows, each price rises from its base to its ceiling.
     """
     from rackstream.domain.payments.prices import Price, Quote, SignedQuote
-    from rackstream.features.payments import fleet_file, messages, plans, token_costs
+    from rackstream.features.payments import messages, plans, token_costs
+    from rackstream.fleet import fleet_file
 
     gpus = tuple((uuids or "").replace(",", " ").split())
     if gpus and upstream is None:
@@ -281,7 +283,7 @@ def remove_server(url: str, name: str | None, fleet: Path) -> None:
 
     A running gateway sends it no new requests. Answers in progress are finished.
     """
-    from rackstream.features.payments import fleet_file
+    from rackstream.fleet import fleet_file
 
     removed = fleet_file.remove_server(fleet, url, name)
     click.echo(f"The server no longer gets requests for {', '.join(removed)}.")

@@ -12,8 +12,8 @@ from math import ceil
 from typing import Any, Final, NamedTuple
 
 from rackstream.errors import Malformed, Oversized
-from rackstream.features.payments.fleet_file import DEFAULT_IMAGE_TOKENS
-from rackstream.features.payments.model_servers import field
+from rackstream.fleet.fleet_file import DEFAULT_IMAGE_TOKENS
+from rackstream.fleet.model_servers import field
 
 IMAGE_TYPES: Final = frozenset({"image_url", "input_image", "image"})
 """The type of an image's part in chat completions, Responses and Messages."""

@@ -10,12 +10,12 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.clock import Clock
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainError, Unavailable
-from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.gateway.inference.fleet import Fleet
 from rackstream.types import ClusterId, GpuId
 

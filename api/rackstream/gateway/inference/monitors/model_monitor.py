@@ -23,7 +23,7 @@ from typing import Final
 import structlog
 
 from rackstream.errors import UpstreamUnavailable
-from rackstream.features.payments.model_servers import (
+from rackstream.fleet.model_servers import (
     INVALID_REQUEST,
     NOT_FOR_SALE,
     SOLD_KINDS,

@@ -25,7 +25,7 @@ from typing import Final
 
 import structlog
 
-from rackstream.features.payments.model_servers import Kind, Software, probe
+from rackstream.fleet.model_servers import Kind, Software, probe
 from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import ModelInfo

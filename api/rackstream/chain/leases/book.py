@@ -10,12 +10,12 @@ from typing import Final
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents
+from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import text_of
 from rackstream.domain.leases.gpu_lease import EarlyEnd, GpuLease, LeaseSettlement, Placement
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import NotFound, UnknownLease
-from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.types import Address, ClusterId, Digest, Epoch
 
 OFFER_ID_DIGITS: Final = 12

@@ -30,7 +30,7 @@ from urllib.parse import urlencode
 import httpx
 
 from rackstream.errors import ConfigurationError, Malformed, UpstreamUnavailable, reason_of
-from rackstream.features.payments.fleet_file import DEFAULT_SLOTS, Server, server_url
+from rackstream.fleet.fleet_file import DEFAULT_SLOTS, Server, server_url
 from rackstream.redaction import host_of
 
 Ask = Callable[[str, bytes | None], Awaitable[tuple[int, object]]]

@@ -1,0 +1,1 @@
+"""The Leases contract and its events, which reporters and gateways follow."""
