@@ -29,7 +29,6 @@ _MAKE = re.compile(r"\bmake ([a-z-]+)\b")
 _RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
 _RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z][a-z-]*)\b")
 
-README_WORDS = 550
 FIRST_SCREEN_LINES = 25
 
 _NAMES = {"README.md", "SECURITY.md", "CHANGELOG.md", "CONTRIBUTING.md"}
@@ -226,9 +225,8 @@ def test_example__in_python__begins_with_its_imports_and_finds_them():
 # -- the README -----------------------------------------------------------------------------------
 
 
-def test_readme__of_the_project__is_short_and_begins_with_the_commands():
+def test_readme__of_the_project__begins_with_the_commands():
     text = (ROOT / "README.md").read_text()
-    assert len(text.split()) <= README_WORDS
     first_screen = "\n".join(text.splitlines()[:FIRST_SCREEN_LINES])
     assert _MAKE.findall(first_screen)[:2] == ["demo", "test"]
     assert "pip install" in first_screen

@@ -73,7 +73,8 @@ def assert_flows_explain_wallets_and_rates(platform):
             dates = [
                 start + timedelta(round((flow.time - flows[0].time) / 3_600)) for flow in flows
             ]
-            expected = (1 + xirr(dates, amounts)) ** 24 - 1
+            scaled = [usd6 / row.invested_usd6 for usd6 in amounts]
+            expected = (1 + xirr(dates, scaled)) ** 24 - 1
             assert row.irr_bps == pytest.approx(expected * 10_000, abs=2)
 
 

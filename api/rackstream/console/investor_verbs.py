@@ -214,8 +214,15 @@ class InvestorConsole(VerbConsole):
         return sale.printout
 
     @declare_verb("advance(days=2)")
-    def advance(self, length: timedelta | None = None, **period: float) -> None:
-        self._reading().advance(length, **period)
+    def advance(
+        self,
+        period: timedelta | None = None,
+        *,
+        days: float = 0,
+        hours: float = 0,
+        seconds: float = 0,
+    ) -> None:
+        self._reading().advance(period, days=days, hours=hours, seconds=seconds)
 
     @declare_verb("fund('TEST::4')")
     def fund(self, who: object = None, dollars: Amount = 10_000) -> None:

@@ -58,7 +58,7 @@ class OperatingVerbs:
         agent: AccountName | None = None,
         reporter: str | None = None,
         share_price: Amount | None = None,
-        loans: Sequence[Mapping[str, Any]] = (),
+        loans: Sequence[Mapping[str, Any]] | None = None,
         forecast: Amount | Mapping[str, Amount] | None = None,
     ) -> Order:
         """Register a cluster, issue its shares to `holders`, and take it live.
@@ -89,8 +89,8 @@ class OperatingVerbs:
         allocations = _allocations(holders)
         deal = None
         if share_price is not None:
-            deal = deal_terms(allocations, share_price, loans)
-        elif loans or forecast is not None:
+            deal = deal_terms(allocations, share_price, () if loans is None else loans)
+        elif loans is not None or forecast is not None:
             raise InvalidInput("loans and forecast need an offering: add share_price, such as 100")
         draft = ClusterDraft(
             file=optional(values.file, "file", file),
