@@ -84,7 +84,7 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     cluster = tmp_path / "cluster.toml"
     cluster.write_text(CLUSTER)
 
-    assert terminal.run("deploy").count(" deployed\n") == 20
+    assert terminal.run("deploy").count(" deployed\n") == 21
     written = record.read_text()
     assert terminal.walk("deploy")[0].count(" as recorded\n") == 20
     assert record.read_text() == written
@@ -113,7 +113,7 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     node.start()
     refused = terminal.ape("run", "status")
     assert refused.returncode == 1
-    assert "None of the 21 contracts" in refused.stderr
+    assert "None of the 22 contracts" in refused.stderr
 
 
 def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node, tmp_path):
