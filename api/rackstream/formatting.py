@@ -27,6 +27,14 @@ def parse_utc(text: str) -> int:
     return second
 
 
+def month_starts(first: int, last: int) -> list[int]:
+    """List the starts of the UTC months from the Unix time `first` to `last`, and of the next."""
+    moments = (datetime.fromtimestamp(second, UTC) for second in (first, last))
+    begin, end = (12 * moment.year + moment.month - 1 for moment in moments)
+    months = (divmod(number, 12) for number in range(begin, end + 2))
+    return [int(datetime(year, month + 1, 1, tzinfo=UTC).timestamp()) for year, month in months]
+
+
 def utc(timestamp: int) -> str:
     """Format a Unix time as a UTC date with hour and minute."""
     if timestamp > LAST_DATE:

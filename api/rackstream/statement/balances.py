@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from rackstream.features.portfolios.movements import Movement, MovementKind
+from rackstream.features.portfolios.holdings.movements import Movement, MovementKind
 from rackstream.statement.income_statement import (
     Balance,
     EarnedDay,

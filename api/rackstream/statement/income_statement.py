@@ -18,8 +18,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.earnings import Source
+from rackstream.features.portfolios.holdings.movements import Movement
 from rackstream.features.portfolios.ledger import LedgerEntry
-from rackstream.features.portfolios.movements import Movement
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
 from rackstream.types import Address, ClusterId, Digest

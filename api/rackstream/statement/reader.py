@@ -27,8 +27,8 @@ from rackstream.features.history.books import Dated
 from rackstream.features.offerings.contract import Offering
 from rackstream.features.portfolios.account import AccountReader
 from rackstream.features.portfolios.earnings import ShareLedger
+from rackstream.features.portfolios.holdings.movements import Movement, movements_of
 from rackstream.features.portfolios.ledger import LedgerEntry
-from rackstream.features.portfolios.movements import Movement, movements_of
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
 from rackstream.statement.balances import balance_of, month_totals, transfers_of

@@ -13,12 +13,11 @@ from typing import Final
 
 import structlog
 
-from rackstream.domain.revenue.track_record import month_starts
 from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
 from rackstream.features.clusters.reader.blocks import HoldingReading
 from rackstream.features.history.page import Span
 from rackstream.features.history.reader import DAYS
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.formatting import SECONDS_A_DAY, month_starts
 from rackstream.index.queries import ClusterDay, Collection, IncomePayment, IndexQueries
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import date_of

@@ -28,9 +28,9 @@ from rackstream.errors import (
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
 from rackstream.features.income.reader import portfolio_page, total
-from rackstream.features.portfolios.annual_return import read_annual_return
 from rackstream.features.portfolios.positions import total_of
 from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.annual import read_annual_return
 from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.features.portfolios.routes import rates_of
 from rackstream.features.sales.page import sales_section

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import UTC, datetime
 from itertools import accumulate, groupby, pairwise
 from math import expm1, log
 from statistics import linear_regression
@@ -74,14 +73,6 @@ def is_down(hour: ClusterFigures) -> bool:
     return 2 * hour.available_gpu_seconds < hour.contracted_gpu_seconds
 
 
-def month_starts(first: int, last: int) -> list[int]:
-    """List the starts of the UTC months from the Unix time `first` to `last`, and of the next."""
-    moments = (datetime.fromtimestamp(second, UTC) for second in (first, last))
-    begin, end = (12 * moment.year + moment.month - 1 for moment in moments)
-    months = (divmod(number, 12) for number in range(begin, end + 2))
-    return [int(datetime(year, month + 1, 1, tzinfo=UTC).timestamp()) for year, month in months]
-
-
 def annual_change_bps(monthly: Sequence[int | None]) -> int | None:
     """Fit a constant rate of change to monthly prices, by least squares on their logarithms.
     Months without a price are skipped. None if too few are left."""
@@ -101,6 +92,7 @@ class Work:
     def __init__(
         self, first: Epoch, measured: Mapping[Epoch, ClusterFigures], payments: Sequence[Payment]
     ) -> None:
+        self._first = first
         self._epochs = sorted(measured)
         self._hours = [measured[epoch] for epoch in self._epochs]
         self._busy = [0, *accumulate(hour.busy_gpu_seconds for hour in self._hours)]
@@ -131,12 +123,11 @@ class Work:
             for usd6, gpu_seconds in zip(self.earned_usd6(billed), busy, strict=True)
         ]
 
-    def rent_trend_bps(self) -> int | None:
-        """Return the rent's annual change over the last twelve whole months."""
-        if not self._epochs:
-            return None
-        starts = month_starts(self._epochs[0] * EPOCH_SECONDS, self._end * EPOCH_SECONDS)
-        whole = [start // EPOCH_SECONDS for start in starts[1:-1]]
+    def rent_trend_bps(self, month_starts: Sequence[int]) -> int | None:
+        """Return the rent's annual change over the last twelve whole months. `month_starts` has
+        the Unix times at which the cluster's months begin."""
+        epochs = (start // EPOCH_SECONDS for start in month_starts)
+        whole = [epoch for epoch in epochs if self._first <= epoch <= self._end]
         return annual_change_bps(self.rents_down(whole[-13:]))
 
     def outages(self) -> Iterator[Outage]:

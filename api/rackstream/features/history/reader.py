@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.views import Block
-from rackstream.domain.revenue.track_record import GpuTime, Outage, Work, month_starts
+from rackstream.domain.revenue.track_record import GpuTime, Outage, Work
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import SECONDS_A_DAY, UNIT, month_starts
 from rackstream.kit.caches import cached
 from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
 
@@ -91,14 +91,15 @@ class HistoryReader:
             last = max(first, registered.last_epoch * EPOCH_SECONDS, *paid_at, *distributed_at)
         last_day = last // SECONDS_A_DAY
         midnights = [day * SECONDS_A_DAY for day in range(last_day - DAYS + 1, last_day + 2)]
+        starts = month_starts(first, last)
         past = _Past(lifetime, work, books, block.time)
         return History(
             block=block,
             cluster_id=cluster_id,
-            months=list(past.periods(month_starts(first, last))),
+            months=list(past.periods(starts)),
             days=list(past.periods(midnights)),
             outages=list(work.outages()),
-            rent_trend_bps=work.rent_trend_bps(),
+            rent_trend_bps=work.rent_trend_bps(starts),
             forecast=prospects.delivery,
         )
 

@@ -33,7 +33,7 @@ from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.features.outlooks.delivery import Delivery, compare
 from rackstream.features.trades.reader import TradeCache
-from rackstream.formatting import UNIT, counted, dollars, price
+from rackstream.formatting import UNIT, counted, dollars, month_starts, price
 from rackstream.kit.caches import cached
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
@@ -97,7 +97,8 @@ class OutlookReader:
         if cluster.reports.meters.epoch - first < MIN_TREND_MONTHS * WINDOW_HOURS:
             return None
         lifetime = await self.notices.payers.lifetime(payers.reading.block, cluster.id)
-        return Work(first, lifetime.measured, lifetime.unrelated).rent_trend_bps()
+        starts = month_starts(epoch_start(first), payers.reading.block.time)
+        return Work(first, lifetime.measured, lifetime.unrelated).rent_trend_bps(starts)
 
     @cached(READINGS_KEPT)
     async def _read(self, payers: Payers, cluster_id: int) -> Prospects:

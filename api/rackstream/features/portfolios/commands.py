@@ -46,9 +46,9 @@ async def view(
     from rackstream.features.leases.schemas import listed_lease
     from rackstream.features.notices.schemas import listed_notices
     from rackstream.features.portfolios import schemas, tables
-    from rackstream.features.portfolios.annual_return import read_annual_return
     from rackstream.features.portfolios.rate_file import find_rates
     from rackstream.features.portfolios.reader import PortfolioReader
+    from rackstream.features.portfolios.returns.annual import read_annual_return
     from rackstream.features.portfolios.returns.reader import ReturnReader
     from rackstream.features.portfolios.wallet import WalletState
     from rackstream.features.share_loans.reader.collateral import read_collateral

@@ -6,7 +6,7 @@ Income and returned money count even if they are unclaimed or still in a loan wa
 reach the account, they are part of the value. Network fees are not counted.
 
 There are two valuations. `gain_usd6` is at book value. `current_gain_usd6`, which people see, is at
-the cautious worth of `worth.py`. That module also says how transfers count.
+the cautious worth of `holdings/worth.py`. That module also says how transfers count.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from typing import NamedTuple
 
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.ledger import EntryKind
-from rackstream.features.portfolios.worth import Basis
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition

@@ -23,13 +23,13 @@ from rackstream.features.income.sources import PayerReader
 from rackstream.features.notices.protections import Protection
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
-from rackstream.features.portfolios.holdings import HoldingReader
+from rackstream.features.portfolios.holdings.position import value_shares
+from rackstream.features.portfolios.holdings.reader import HoldingReader
+from rackstream.features.portfolios.holdings.worth import Lot, Prices
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.notices import WalletNotices
 from rackstream.features.portfolios.positions import Default, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
-from rackstream.features.portfolios.share_positions import value_shares
-from rackstream.features.portfolios.worth import Lot, Prices
 from rackstream.features.share_loans.reader.share_value import book_value_down
 from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.orders import Order

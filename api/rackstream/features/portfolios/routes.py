@@ -18,13 +18,13 @@ from rackstream.errors import Conflict, InvalidInput, NotFound
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
-from rackstream.features.portfolios.annual_return import read_annual_return
 from rackstream.features.portfolios.claims import plan_wallet_claim
 from rackstream.features.portfolios.notices import POLL_SECONDS, NoticePolls
 from rackstream.features.portfolios.plans import MAX_PREMIUM_PERCENT, Purchase, PurchasePlanner
 from rackstream.features.portfolios.rate_file import RateFiles
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.features.portfolios.returns.annual import read_annual_return
 from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.features.portfolios.schemas import (
     PositionsAnswer,

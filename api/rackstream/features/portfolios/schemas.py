@@ -9,12 +9,12 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.portfolios.account import AccountReading
-from rackstream.features.portfolios.annual_return import AnnualReturn
+from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
-from rackstream.features.portfolios.worth import Basis
+from rackstream.features.portfolios.returns.annual import AnnualReturn
 from rackstream.schemas import (
     Account,
     AnswerBlock,

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from rich.table import Table
 from rich.text import Text
 
-from rackstream.features.portfolios.annual_return import AnnualReturn
 from rackstream.features.portfolios.positions import Position, total_of
 from rackstream.features.portfolios.reader import Valuation
+from rackstream.features.portfolios.returns.annual import AnnualReturn
 from rackstream.features.trades.messages import share_count
 from rackstream.formatting import cents, dollars, percent, yearly
 from rackstream.kit.cli.tables import numbers, table_of

@@ -17,6 +17,7 @@ from fastapi.routing import APIRoute
 
 from rackstream.chain.contracts.symbols import cluster_with_symbol, parse_cluster_id, read_symbols
 from rackstream.chain.platform import Platform
+from rackstream.errors import InvalidInput, OutOfRange
 from rackstream.kit.caches import Cache
 from rackstream.kit.web.site import site_of
 from rackstream.types import UINT32_MAX
@@ -39,7 +40,14 @@ class ClusterSymbols:
 
 
 async def _cluster_id(request: Request, name: Annotated[str, _ID_OR_SYMBOL]) -> int:
-    return parse_cluster_id(name) or await site_of(request).get(ClusterSymbols).find(name)
+    if not name.isprintable():
+        raise InvalidInput("id must be a cluster's id or symbol")
+    try:
+        number = parse_cluster_id(name)
+    except OutOfRange as error:
+        # This API answers every invalid parameter with the code `invalid-input`.
+        raise InvalidInput(error.message) from None
+    return number or await site_of(request).get(ClusterSymbols).find(name)
 
 
 ClusterIdPath = Annotated[int, Depends(_cluster_id)]

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.features.portfolios.worth import Basis, Holding, Lot, Prices
+from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot, Prices
 
 USD = SHARE = 10**6
 

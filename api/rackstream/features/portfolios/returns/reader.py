@@ -13,12 +13,12 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.loans.reader.loans import LoanReader
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.earnings import ShareLedger
+from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.positions import Position, PositionKind
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.holders import HolderFlows
 from rackstream.features.portfolios.returns.investment import Investment, InvestorRole, Ledger
 from rackstream.features.portfolios.returns.lenders import LenderFlows
-from rackstream.features.portfolios.worth import Basis
 from rackstream.kit.caches import Turns
 from rackstream.types import Address, ClusterId
 

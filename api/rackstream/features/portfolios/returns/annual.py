@@ -1,4 +1,4 @@
-"""Computes a whole portfolio's annual return, from the cash flows of `returns/`."""
+"""Computes a whole portfolio's annual return."""
 
 from __future__ import annotations
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.books import BooksReader
 from rackstream.features.portfolios.account import AccountReading
-from rackstream.features.portfolios.movements import Movement, MovementKind, movements_of
+from rackstream.features.portfolios.holdings.movements import Movement, MovementKind, movements_of
+from rackstream.features.portfolios.holdings.position import allotted_lot, trades_in
+from rackstream.features.portfolios.holdings.worth import Holding, Lot, Prices
 from rackstream.features.portfolios.positions import held_units
-from rackstream.features.portfolios.share_positions import allotted_lot, trades_in
-from rackstream.features.portfolios.worth import Holding, Lot, Prices
 from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId

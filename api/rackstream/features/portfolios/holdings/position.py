@@ -7,9 +7,9 @@ from dataclasses import replace
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.messages import SubscriptionRow
 from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot, Prices
 from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
 from rackstream.features.portfolios.positions import Position, PositionKind, held_units
-from rackstream.features.portfolios.worth import Basis, Holding, Lot, Prices
 from rackstream.features.trades.messages import share_count
 from rackstream.formatting import UNIT, dollars
 from rackstream.types import ClusterId

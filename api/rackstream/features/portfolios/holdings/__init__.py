@@ -1,0 +1,1 @@
+"""Values a holding of shares, from its purchases, sales and transfers."""
