@@ -2,7 +2,7 @@
 
 `parse_amount` reads what a person types on a page, in a command, in the console or in the library.
 It removes units and commas whose meaning is certain. `parse_millionths` then reads the number.
-Files use it directly, because nobody is shown how their numbers were read.
+Files follow stricter rules (`kit/units.py`), because nobody is shown how their numbers were read.
 
 "1,234" is rejected: it means 1234 in some countries and 1.234 in others.
 """

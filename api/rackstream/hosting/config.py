@@ -32,6 +32,7 @@ from rackstream.fleet.fleet_file import (
 )
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
+from rackstream.kit.units import DOLLARS
 from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat
 from rackstream.redaction import host_of
 from rackstream.settings import (
@@ -377,7 +378,7 @@ def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | Non
 
 
 def _cached_price(value: object, price: Price) -> int:
-    cached = parse_millionths(value, "cachedInput")
+    cached = DOLLARS.parse(value, "cachedInput")
     if cached > price.input:
         raise InvalidInput(
             f"cachedInput is {format_price(cached)}, above the input price of"
@@ -491,7 +492,7 @@ def _chain_id(document: Mapping[str, Any]) -> int:
 
 
 def _dollars(table: Mapping[str, Any], key: str) -> int:
-    return parse_millionths(table.get(key), key)
+    return DOLLARS.parse(table.get(key), key)
 
 
 def _table(document: Mapping[str, Any], key: str) -> dict[str, Any]:

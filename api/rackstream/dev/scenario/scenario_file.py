@@ -48,7 +48,7 @@ payments = 24
 month = 6
 ```
 
-Amounts are read exactly. They use a decimal point, and have at most six decimals.
+Numbers may have units, as in a cluster file: "$40,000", "12%", "3 years".
 """
 
 from __future__ import annotations
@@ -58,9 +58,20 @@ from pathlib import Path
 from typing import Any, Final
 
 from rackstream.config_files import as_table, check_keys, read_table, text_in
-from rackstream.dev.scenario.plan import BPS, USD, LifePlan, LoanPlan, Outage, Refinancing, RentFrom
-from rackstream.domain.amounts import parse_millionths
+from rackstream.dev.scenario.plan import LifePlan, LoanPlan, Outage, Refinancing, RentFrom
 from rackstream.errors import Malformed
+from rackstream.kit.units import (
+    BARE_PERCENT,
+    COUNT,
+    DOLLARS,
+    FACTOR,
+    MONTHS,
+    PER_GPU_HOUR,
+    PER_KWH,
+    PERIODS,
+    WATTS,
+    Unit,
+)
 
 _MAX_BYTES: Final = 100_000
 
@@ -123,30 +134,18 @@ class _Table:
         name, _ = self._take(field)
         return text_in(self._fields, field, name).strip()
 
-    def number(self, field: str, unit: int, default: object = None) -> int:
-        """Read a decimal field, multiplied by `unit`. The result must be an exact integer."""
-        return self._scaled(*self._take(field, default), unit)
+    def number(self, field: str, unit: Unit, default: object = None) -> int:
+        name, value = self._take(field, default)
+        return _parse(value, name, unit)
 
-    def numbers(self, field: str, unit: int) -> tuple[int, ...]:
-        """Read an optional list of decimal numbers, each multiplied by `unit`."""
+    def numbers(self, field: str, unit: Unit) -> tuple[int, ...]:
+        """Read an optional list of numbers."""
         name, value = self._take(field, [])
         if not isinstance(value, list):
             raise Malformed(name, value, "a list of numbers")
-        return tuple(self._scaled(name, item, unit) for item in value)
+        return tuple(_parse(item, name, unit) for item in value)
 
-    @staticmethod
-    def _scaled(name: str, value: Any, unit: int) -> int:
-        if isinstance(value, bool):
-            raise Malformed(name, value, "a number")
-        amount, rest = divmod(parse_millionths(value, name) * unit, USD)
-        if rest:
-            places = len(str(unit)) - 1
-            raise Malformed(
-                name, value, f"at most {places} decimals" if places else "a whole number"
-            )
-        return amount
-
-    def optional_number(self, field: str, unit: int) -> int | None:
+    def optional_number(self, field: str, unit: Unit) -> int | None:
         return self.number(field, unit) if field in self._fields else None
 
     def table(self, field: str) -> _Table:
@@ -160,6 +159,13 @@ class _Table:
         if not isinstance(value, list):
             raise Malformed(name, value, "a list of tables")
         return [_Table(f"{name}[{number}]", item) for number, item in enumerate(value, 1)]
+
+
+def _parse(value: object, name: str, unit: Unit) -> int:
+    if not unit.is_money and isinstance(value, str):
+        # Released scenario files may have a dollar sign before any number.
+        value = value.strip().removeprefix("$")
+    return unit.parse(value, name)
 
 
 def read_plan(path: Path) -> LifePlan:
@@ -181,48 +187,51 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
     sale = top.optional_table("refusedSale")
     return LifePlan(
         name=top.text("name"),
-        months=top.number("months", 1),
-        gpus=gpus.number("count", 1),
-        gpu_price_usd6=gpus.number("price", USD),
-        watts=gpus.number("powerWatts", 1),
-        idle_watts=gpus.number("idleWatts", 1),
-        pue_bps=gpus.number("pue", BPS),
-        tariff_usd6=gpus.number("energyPerKwh", USD),
-        other_cost_usd6=gpus.number("otherCostPerHour", USD),
-        reserve_bps=gpus.number("reservePercent", 100),
-        reserve_target_usd6=gpus.number("reserveTarget", USD),
-        resale_usd6=gpus.number("resalePrice", USD, 0),
-        shares=shares.number("count", 1),
-        share_price_usd6=shares.number("price", USD),
-        on_order_bps=shares.number("onOrderPercent", 100),
-        returned_bps=shares.optional_number("returnedPercent", 100),
+        months=top.number("months", MONTHS),
+        gpus=gpus.number("count", COUNT),
+        gpu_price_usd6=gpus.number("price", DOLLARS),
+        watts=gpus.number("powerWatts", WATTS),
+        idle_watts=gpus.number("idleWatts", WATTS),
+        pue_bps=gpus.number("pue", FACTOR),
+        tariff_usd6=gpus.number("energyPerKwh", PER_KWH),
+        other_cost_usd6=gpus.number("otherCostPerHour", PER_GPU_HOUR),
+        reserve_bps=gpus.number("reservePercent", BARE_PERCENT),
+        reserve_target_usd6=gpus.number("reserveTarget", DOLLARS),
+        resale_usd6=gpus.number("resalePrice", DOLLARS, 0),
+        shares=shares.number("count", COUNT),
+        share_price_usd6=shares.number("price", DOLLARS),
+        on_order_bps=shares.number("onOrderPercent", BARE_PERCENT),
+        returned_bps=shares.optional_number("returnedPercent", BARE_PERCENT),
         loans=tuple(
             LoanPlan(
-                loan.number("principal", USD),
-                loan.number("ratePercent", 100),
-                loan.number("payments", 1),
+                loan.number("principal", DOLLARS),
+                loan.number("ratePercent", BARE_PERCENT),
+                loan.number("payments", PERIODS),
             )
             for loan in loans
         ),
         rents=tuple(
-            RentFrom(price.number("fromMonth", 1), price.number("price", USD)) for price in prices
+            RentFrom(price.number("fromMonth", COUNT), price.number("price", PER_GPU_HOUR))
+            for price in prices
         ),
-        utilisation_bps=rent.number("utilisationPercent", 100, 100),
-        months_in_advance=rent.number("monthsInAdvance", 1, 0),
-        prepaid_months=rent.number("prepaidMonths", 1, 0),
-        coverage_bps=rent.number("leastCoverage", BPS, 0),
-        rivals_usd6=gpus.numbers("rivalBids", USD),
+        utilisation_bps=rent.number("utilisationPercent", BARE_PERCENT, 100),
+        months_in_advance=rent.number("monthsInAdvance", MONTHS, 0),
+        prepaid_months=rent.number("prepaidMonths", MONTHS, 0),
+        coverage_bps=rent.number("leastCoverage", FACTOR, 0),
+        rivals_usd6=gpus.numbers("rivalBids", DOLLARS),
         outage=_outage(outage) if outage else None,
         refinancing=_refinancing(new_loan) if new_loan else None,
-        refused_sale_month=sale.number("month", 1) if sale else None,
+        refused_sale_month=sale.number("month", COUNT) if sale else None,
     )
 
 
 def _outage(table: _Table) -> Outage:
-    return Outage(table.number("fromMonth", 1), table.number("voteMonth", 1))
+    return Outage(table.number("fromMonth", COUNT), table.number("voteMonth", COUNT))
 
 
 def _refinancing(table: _Table) -> Refinancing:
     return Refinancing(
-        table.number("month", 1), table.number("ratePercent", 100), table.number("payments", 1)
+        table.number("month", COUNT),
+        table.number("ratePercent", BARE_PERCENT),
+        table.number("payments", PERIODS),
     )

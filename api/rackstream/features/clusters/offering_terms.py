@@ -19,7 +19,6 @@ from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
 from rackstream.features.clusters.terms import (
     ACCEPTANCE_TEST,
-    DOLLARS,
     MAX_CONTRACTED_RATE,
     MAX_RATE,
     MAX_TARIFF,
@@ -30,6 +29,7 @@ from rackstream.features.clusters.terms import (
     parse_flag,
 )
 from rackstream.formatting import dollars, exact_dollars, parse_utc, percent, price, shares, utc
+from rackstream.kit.units import DOLLARS
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Address
 
 SHARE: Final = 10**6
@@ -477,8 +477,7 @@ def _value(given: Mapping[str, Any], field: str, section: str = "[offering]") ->
 
 
 def _dollars(given: Mapping[str, Any], field: str, section: str = "[offering]") -> int:
-    value = _value(given, field, section)
-    return DOLLARS.parse(value, field) if "$" in str(value) else parse_millionths(value, field)
+    return DOLLARS.parse(_value(given, field, section), field)
 
 
 def _whole_shares(given: Mapping[str, Any], field: str, maximum: int) -> int:

@@ -24,9 +24,10 @@ from rackstream.domain.revenue.token_sales import TokenSales
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.errors import Malformed
 from rackstream.features.clusters.offering_terms import LoanLimits
-from rackstream.features.clusters.terms import DOLLARS, PER_GPU_HOUR, PERCENT, Term
+from rackstream.features.clusters.terms import Term
 from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
 from rackstream.formatting import UNIT, dollars, price, yearly
+from rackstream.kit.units import DOLLARS, PER_GPU_HOUR, PERCENT
 from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
 PRICE: Final = Term("price", "price", PER_GPU_HOUR, (0, MAX_RENT_USD6), (50_000, 20 * UNIT))

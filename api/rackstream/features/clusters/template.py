@@ -6,7 +6,7 @@ import json
 from datetime import date, timedelta
 
 from rackstream.features.clusters.gpu_models import GpuModel
-from rackstream.features.clusters.terms import PER_GPU_HOUR
+from rackstream.kit.units import PER_GPU_HOUR
 
 RESERVE_PARTS = 5
 """By default, the reserve grows to one in this many parts of the hardware's price."""

@@ -1,4 +1,4 @@
-"""Parses the numbers in a cluster file, which have everyday units: `tariff = "$0.0929/kWh"`.
+"""The numeric terms of a cluster file, in everyday units: `tariff = "$0.0929/kWh"`.
 
 A file may instead use the contract's field name with an integer in the contract's unit:
 `tariffUsd6PerKwh = 92900`.
@@ -6,83 +6,27 @@ A file may instead use the contract's field name with an integer in the contract
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from fractions import Fraction
 from typing import Any, Final
 
-from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import Incoherent, Malformed, OutOfRange
-from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, duration, price
-from rackstream.types import BPS, EPOCH_SECONDS, UINT32_MAX
-
-YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
-
-_NUMBER_AND_UNIT: Final = re.compile(r"([-+$\d\s.,]*+)(.*)", re.DOTALL)
-_THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
-
-
-@dataclass(frozen=True)
-class Unit:
-    """A unit of measure. `sizes` maps each lower-case spelling to the factor that converts it to
-    the contract's unit. If "" is among the spellings, a number needs no unit."""
-
-    sizes: Mapping[str, int | Fraction]
-    show: Callable[[int], str]
-    example: int
-
-    def parse(self, value: object, key: str) -> int:
-        """Convert a value to the contract's unit. Raises Malformed if that would need rounding."""
-        match = _NUMBER_AND_UNIT.fullmatch(str(value).strip())
-        assert match is not None
-        number = match[1].strip()
-        spelling = "".join(match[2].lower().split())
-        size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
-        is_money = self.show(0).startswith("$")
-        if size is None or not number or ("$" in number and not is_money):
-            raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
-        if self is DOLLARS and _THOUSANDS.fullmatch(number):
-            # A single comma is ambiguous in rates. In totals it separates thousands.
-            number = number.replace(",", "")
-        exact = Fraction(parse_millionths(number, key), UNIT) * size
-        if exact.denominator != 1:
-            raise Malformed(key, value, f"a multiple of {self.show(1)}")
-        return exact.numerator
-
-
-def _decimal(value: int, decimals: int) -> str:
-    whole, part = divmod(value, 10**decimals)
-    return f"{whole}.{part:0{decimals}d}".rstrip("0").removesuffix(".")
-
-
-def _time(seconds: int) -> str:
-    years, rest = divmod(seconds, YEAR_SECONDS)
-    return duration(seconds) if rest or not years else counted(years, "year")
-
-
-DOLLARS: Final = Unit({"": UNIT}, price, 300_000 * UNIT)
-PER_KWH: Final = Unit(
-    {"": UNIT, "/kwh": UNIT, "/mwh": UNIT // 1_000}, lambda usd6: f"{price(usd6)}/kWh", 92_900
+from rackstream.formatting import UNIT
+from rackstream.kit.units import (
+    DOLLARS,
+    FACTOR,
+    HOURS,
+    PER_GPU_HOUR,
+    PER_KWH,
+    PERCENT,
+    PERIODS,
+    SECONDS,
+    WATTS,
+    YEAR_SECONDS,
+    Unit,
 )
-PER_GPU_HOUR: Final = Unit(
-    dict.fromkeys(("", "/gpu-hour", "/gpuhour"), UNIT),
-    lambda usd6: f"{price(usd6)}/GPU-hour",
-    250_000,
-)
-PERCENT: Final = Unit({"%": BPS // 100}, lambda bps: f"{_decimal(bps, 2)}%", 1_000)
-FACTOR: Final = Unit({"": BPS}, lambda bps: _decimal(bps, 4), 13_000)
-WATTS: Final = Unit({"": 1, "w": 1, "kw": 1_000}, lambda watts: f"{watts} W", 700)
-SECONDS: Final = Unit(
-    {"year": YEAR_SECONDS, "month": YEAR_SECONDS // 12, "day": SECONDS_A_DAY},
-    _time,
-    5 * YEAR_SECONDS,
-)
-PERIODS: Final = Unit({"": 1, "period": 1}, lambda periods: counted(periods, "period"), 36)
-HOURS: Final = Unit(
-    {"hour": 1, "day": 24, "week": 168}, lambda hours: _time(hours * EPOCH_SECONDS), 168
-)
+from rackstream.types import BPS, UINT32_MAX
 
 
 @dataclass(frozen=True)

@@ -14,9 +14,10 @@ from rackstream.features.clusters.offering_terms import (
     MAX_PRINCIPAL_USD6,
     MIN_PRINCIPAL_USD6,
 )
-from rackstream.features.clusters.terms import MAX_RATE, PERCENT, SHORTEST_TERM, Term
+from rackstream.features.clusters.terms import MAX_RATE, SHORTEST_TERM, Term
 from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
 from rackstream.formatting import UNIT, price, shares
+from rackstream.kit.units import PERCENT
 from rackstream.library import values
 from rackstream.types import Address
 
