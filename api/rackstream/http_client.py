@@ -1,7 +1,7 @@
 """A small HTTP/1.1 client for the frequent requests to RPC nodes and model servers.
 
-It uses the proxy that the environment sets. It supports neither redirects nor compression, and
-never retries. Every failure is a ConnectionError, whose message contains no part of the URL.
+It uses the proxy that the environment sets. It follows no redirects, and never retries.
+Every failure is a ConnectionError, whose message contains no part of the URL.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from urllib.parse import SplitResult, quote, unquote_to_bytes, urlsplit
 import httptools
 from aiohappyeyeballs import start_connection
 
+from rackstream.body_limit import BodyDecoder
 from rackstream.proxies import proxy_for
 
 _MAX_HEAD_BYTES: Final = 256 * 1024
@@ -91,6 +92,16 @@ class Response:
         if len(part) > _MAX_UNREAD_BYTES and not self._is_complete:
             self._connection.resume()
         return part
+
+    async def read_all(self, max_bytes: int) -> bytes:
+        """Return the whole body, decompressed. Raises BodyTooLarge or another ConnectionError."""
+        encoding = self.header(b"content-encoding") or b""
+        decoder = BodyDecoder(max_bytes, encoding.decode("latin-1"))
+        body = bytearray()
+        while not self.is_read:
+            body += decoder.decode(await self.read())
+        decoder.finish()
+        return bytes(body)
 
     def close(self) -> None:
         """Close the connection if the server is still sending."""

@@ -13,7 +13,7 @@ PACKAGE = ROOT / "api" / "rackstream"
 BASE = {
     "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
     "config_files", "schemas", "http_client", "tls", "redaction", "atomic_files", "deadline",
-    "option_names",
+    "option_names", "body_limit", "limited_http",
 }  # fmt: skip
 """Open to every room."""
 
@@ -43,7 +43,9 @@ MAY_IMPORT = {
     "version": set(),
     "concurrency": set(),
     "proxies": {"errors"},
-    "http_client": {"proxies"},
+    "body_limit": set(),
+    "http_client": {"proxies", "body_limit"},
+    "limited_http": {"tls", "body_limit"},
     "tls": set(),
     "deadline": set(),
     "option_names": set(),

@@ -47,6 +47,7 @@ from rackstream.agent.sources.push import PushMeter
 from rackstream.agent.sources.source import Source
 from rackstream.agent.sources.trace import TraceSource
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain.clock import CACHE_SECONDS, ChainClock
 from rackstream.clock import Clock, SystemClock
 from rackstream.concurrency import task_group
@@ -54,6 +55,7 @@ from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.logs import log_as_json, redact_libraries
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.prometheus import Prometheus
@@ -63,7 +65,6 @@ from rackstream.service.preflight import findings
 from rackstream.service_command import exit_status, load_settings, service_parser
 from rackstream.settings import AgentSettings, BillableKind, ClockKind, SourceKind, load
 from rackstream.tables.layout import Layout
-from rackstream.tls import tls_context
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
@@ -110,7 +111,7 @@ async def _check() -> int:
     except InvalidInput as error:
         return findings.report_invalid_settings(ConfigurationError(error.message))
     async with (
-        httpx.AsyncClient(verify=tls_context(), timeout=settings.request_timeout_s) as http,
+        AsyncLimitedClient(max_bytes=BULK_MAX_BYTES, timeout=settings.request_timeout_s) as http,
         _with_published_reporters(settings) as (settings, directory),
     ):
         if directory:
@@ -240,8 +241,8 @@ async def _sample_and_send(
     directory: Directory | None,
 ) -> None:
     """Sample the GPUs and send batches until cancelled. Then store the remaining samples."""
-    async with httpx.AsyncClient(
-        verify=tls_context(), timeout=settings.request_timeout_s
+    async with AsyncLimitedClient(
+        max_bytes=BULK_MAX_BYTES, timeout=settings.request_timeout_s
     ) as client:
         cluster_id = ClusterId(settings.cluster_id)
         domain = agent_domain(settings.chain_id, settings.oracle)

@@ -8,8 +8,6 @@ from dataclasses import replace
 from importlib.util import find_spec
 from typing import Final
 
-import httpx
-
 from rackstream.backtesting.financing import read_financed
 from rackstream.backtesting.result import Backtest
 from rackstream.domain.payments.prices import Price
@@ -18,13 +16,13 @@ from rackstream.errors import ConfigurationError, InvalidInput, OutOfRange
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.library import values
 from rackstream.library.values import Amount, File, Time, optional
+from rackstream.limited_http import LimitedClient
 from rackstream.option_names import option, spelled_as
 from rackstream.proxies import exempt_loopback
 from rackstream.recordings.files import load_trace
-from rackstream.recordings.prometheus import Prometheus
+from rackstream.recordings.prometheus import MAX_RESPONSE_BYTES, Prometheus
 from rackstream.recordings.replay import PowerModel
 from rackstream.tables.layout import Layout
-from rackstream.tls import tls_context
 
 DEFAULT_DAYS: Final = 30
 MAX_DAYS: Final = 1_830
@@ -99,7 +97,7 @@ def backtest(
     server = Prometheus(prometheus, selector, token, tenant)
     period_ms = _period_ms(days, until)
     exempt_loopback()
-    with httpx.Client(verify=tls_context(), timeout=_QUERY_SECONDS) as http:
+    with LimitedClient(max_bytes=MAX_RESPONSE_BYTES, timeout=_QUERY_SECONDS) as http:
         reader = ScrapeReader(http, server, terms.gpu_count)
         history = PrometheusHistory(
             reader, period_ms=period_ms, power=power, gpu_count=terms.gpu_count

@@ -13,6 +13,7 @@ import time
 from typing import Any
 from urllib.parse import urlsplit
 
+from rackstream.body_limit import DEFAULT_MAX_BYTES
 from rackstream.errors import ChainUnavailable, WrongChain, reason_of
 from rackstream.http_client import login_header
 from rackstream.proxies import proxy_for
@@ -132,4 +133,4 @@ class ChainClock:
         if self._parts.query:
             path += "?" + self._parts.query
         self._connection.request("POST", path, body, {"Content-Type": "application/json"})
-        return json.loads(self._connection.getresponse().read())["result"]
+        return json.loads(self._connection.getresponse().read(DEFAULT_MAX_BYTES))["result"]

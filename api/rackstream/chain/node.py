@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-import zlib
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -21,6 +20,7 @@ from urllib.parse import urljoin, urlsplit
 
 from pydantic_core import from_json, to_json
 
+from rackstream.body_limit import BULK_MAX_BYTES, BodyDamaged, BodyTooLarge
 from rackstream.chain.abi import decode_revert
 from rackstream.errors import (
     ChainRateLimited,
@@ -175,7 +175,7 @@ class Node:
                 # The node may have processed it. Only the caller knows whether a retry is safe.
                 self._is_chain_checked = False
                 raise ChainTimeout(method, self._timeout_seconds) from error
-            except (InvalidResponse, ValueError, zlib.error) as error:
+            except (InvalidResponse, BodyDamaged, BodyTooLarge, ValueError) as error:
                 # The response is not a node's, but for example a proxy's error page.
                 raise ChainUnavailable(self.url, reason_of(error)) from error
             except OSError as error:
@@ -213,9 +213,7 @@ class Node:
         for _ in range(_MAX_REDIRECTS + 1):
             pool = self._pools.get(url) or self._open(url)
             with await pool.request("POST", "", pool.origin.headers.items(), body) as response:
-                parts = []
-                while not response.is_read:
-                    parts.append(await response.read())
+                content = await response.read_all(BULK_MAX_BYTES)
             location = response.header(b"location")
             if response.status not in _REDIRECTS or location is None:
                 break
@@ -224,9 +222,6 @@ class Node:
             seconds = _retry_seconds(response.header(b"retry-after"))
             self._held_until = time.monotonic() + min(seconds, _MAX_HOLD_SECONDS)
             raise ChainRateLimited(self.host, "HTTP 429", seconds)
-        content = b"".join(parts)
-        if response.header(b"content-encoding") == b"gzip":
-            content = zlib.decompress(content, wbits=16 + zlib.MAX_WBITS)
         return response.status, content
 
     def _open(self, url: str) -> ConnectionPool:

@@ -22,8 +22,7 @@ from decimal import Decimal
 from itertools import islice
 from typing import Final
 
-import httpx
-
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
@@ -42,6 +41,7 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainStuck, ConfigurationError, Conflict, Malformed, RackstreamError
 from rackstream.formatting import SECONDS_A_DAY, counted, exact_dollars, short, utc
 from rackstream.keys import refuse_well_known
+from rackstream.limited_http import LimitedClient
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import ClientSettings, PayerSettings
@@ -59,7 +59,9 @@ def main(profile_key: bytes | None = None) -> int:
         url = getattr(arguments, "gateway", None)
         given = {}
         if url and arguments.command in ("deposit", "session"):
-            with httpx.Client(base_url=url, timeout=known.timeout_s) as http:
+            with LimitedClient(
+                max_bytes=BULK_MAX_BYTES, base_url=url, timeout=known.timeout_s
+            ) as http:
                 given = {"gateway": offered_terms(http).gateway}
                 url = None
         if url and (known.has_only_api_key or arguments.command == "balance"):
@@ -159,8 +161,11 @@ def _chat(arguments: argparse.Namespace, settings: PayerSettings, terms: Terms) 
     signer, payer = settings.channel()
     channel = VoucherChannel(terms, signer, payer, limit_usd6=arguments.limit)
     transport = PayingTransport(arguments.gateway, channel)
-    with httpx.Client(
-        transport=transport, base_url=arguments.gateway, timeout=settings.timeout_s
+    with LimitedClient(
+        max_bytes=BULK_MAX_BYTES,
+        transport=transport,
+        base_url=arguments.gateway,
+        timeout=settings.timeout_s,
     ) as http:
         return _print(
             ask(http, arguments.prompt, model=arguments.model, max_tokens=arguments.max_tokens)
@@ -177,7 +182,9 @@ def _print(answered: Answered) -> int:
 def _list(arguments: argparse.Namespace, settings: PayerSettings, terms: Terms) -> int:
     """List the receipts or the spending of the payer, or of a session key."""
     signer, payer = settings.channel()
-    with httpx.Client(base_url=arguments.gateway, timeout=settings.timeout_s) as http:
+    with LimitedClient(
+        max_bytes=BULK_MAX_BYTES, base_url=arguments.gateway, timeout=settings.timeout_s
+    ) as http:
         if arguments.command == "spending":
             return _print_spending(spending(http, terms, signer, payer, arguments.days))
         if arguments.command == "statement":

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.client.chat import (
     CHAT_PATH,
     Answered,
@@ -50,6 +51,7 @@ from rackstream.errors import (
     OutOfRange,
     reason_of,
 )
+from rackstream.limited_http import AsyncLimitedClient, LimitedClient
 from rackstream.proxies import proxy_url_for
 
 if TYPE_CHECKING:
@@ -147,7 +149,9 @@ class Client:
                 lambda: (self.channel, chat_request(self._http(), question, model, max_tokens))
             )
             transport = AsyncPayingTransport(self.url, channel)
-            async with httpx.AsyncClient(transport=transport, timeout=self._timeout_s) as http:
+            async with AsyncLimitedClient(
+                max_bytes=BULK_MAX_BYTES, transport=transport, timeout=self._timeout_s
+            ) as http:
                 return answered(await http.post(self.url + CHAT_PATH, json=body))
         except httpx.TransportError as error:
             raise GatewayUnavailable(self._host, reason_of(error)) from None
@@ -215,7 +219,9 @@ class Client:
             openai = import_module("openai")
         except ImportError:
             raise ConfigurationError("this needs the package openai: pip install openai") from None
-        http = httpx.Client(transport=self.transport(), timeout=self._timeout_s)
+        http = LimitedClient(
+            max_bytes=BULK_MAX_BYTES, transport=self.transport(), timeout=self._timeout_s
+        )
         client: OpenAI = openai.OpenAI(base_url=f"{self.url}/v1", api_key="-", http_client=http)
         return client
 
@@ -272,8 +278,11 @@ class Client:
 
     def _http(self, transport: httpx.BaseTransport | None = None) -> httpx.Client:
         """Create an HTTP client. Do not close it, because that would close the shared pool."""
-        return httpx.Client(
-            transport=transport or self._connections, base_url=self.url, timeout=self._timeout_s
+        return LimitedClient(
+            max_bytes=BULK_MAX_BYTES,
+            transport=transport or self._connections,
+            base_url=self.url,
+            timeout=self._timeout_s,
         )
 
 

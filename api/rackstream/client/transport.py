@@ -23,6 +23,7 @@ from rackstream.domain.payments.x402 import (
     PaymentRequired,
 )
 from rackstream.errors import GatewayUnavailable
+from rackstream.limited_http import ACCEPTED_ENCODING, limit_body
 from rackstream.proxies import proxy_url_for
 
 _PAYMENT_REQUIRED: Final = 402
@@ -61,6 +62,9 @@ class _Paying:
                     self._url.host, f"{channel.path} returned status {answer.status_code}"
                 )
             channel.open(parse_channel(answer.content))
+        if ACCEPTED_ENCODING in request.headers.get("accept-encoding", ""):
+            # The caller's client may also offer encodings that `limit_body` cannot decompress.
+            request.headers["accept-encoding"] = ACCEPTED_ENCODING
         voucher: SignedVoucher | None = channel.next()
         attempts = 0
         while voucher is not None:
@@ -104,6 +108,7 @@ class PayingTransport(httpx.BaseTransport):
             answer = self._transport.handle_request(following)
             try:
                 if _is_read(sent, request, answer):
+                    limit_body(answer)
                     answer.read()
                 following = flow.send(answer)
             except StopIteration:
@@ -140,6 +145,7 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
             answer = await self._transport.handle_async_request(following)
             try:
                 if _is_read(sent, request, answer):
+                    limit_body(answer)
                     await answer.aread()
                 following = flow.send(answer)
             except StopIteration:

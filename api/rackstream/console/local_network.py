@@ -17,6 +17,7 @@ from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.deployment.network import node_url
 from rackstream.errors import RackstreamError
 from rackstream.library.ape_bridge import records_of
+from rackstream.limited_http import LimitedClient
 from rackstream.types import LOCAL_CHAIN_ID
 
 _USUAL_ANVIL: Final = "http://127.0.0.1:8545"
@@ -93,6 +94,7 @@ def _has(url: str, deployment: Deployment) -> bool:
         "params": [deployment.origin.address, "latest"],
     }
     try:
-        return bool(httpx.post(url, json=request, trust_env=False).json()["result"] != "0x")
+        with LimitedClient(trust_env=False) as http:
+            return bool(http.post(url, json=request).json()["result"] != "0x")
     except (httpx.HTTPError, ValueError, KeyError):
         return False

@@ -31,6 +31,7 @@ import httpx
 
 from rackstream.errors import ConfigurationError, Malformed, UpstreamUnavailable, reason_of
 from rackstream.fleet.fleet_file import DEFAULT_SLOTS, Server, server_url
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 
 Ask = Callable[[str, bytes | None], Awaitable[tuple[int, object]]]
@@ -150,7 +151,7 @@ def discover(url: str, api_key: str | None = None) -> ModelServer:
     """
 
     async def run() -> ModelServer:
-        async with httpx.AsyncClient(timeout=_TIMEOUT) as http:
+        async with AsyncLimitedClient(timeout=_TIMEOUT) as http:
             headers = {"authorization": f"Bearer {api_key}"} if api_key else {}
             return await _discover(base, asker(http, base, headers))
 

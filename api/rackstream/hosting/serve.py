@@ -47,6 +47,7 @@ from rackstream.kit.processes import (
     run_stopped_by_signals,
     stopped_by_signals,
 )
+from rackstream.limited_http import LimitedClient
 from rackstream.service.preflight.findings import Finding, bad, good
 
 Say = Callable[[str], None]
@@ -381,7 +382,8 @@ def _first_request(config: Config, gateway: str) -> str | None:
     """Build an example curl command for the gateway; None without an API key or a chat model."""
     key_file = config.keys / API_KEY_FILE
     try:
-        models = httpx.get(f"{gateway}/v1/models").raise_for_status().json()["data"]
+        with LimitedClient() as http:
+            models = http.get(f"{gateway}/v1/models").raise_for_status().json()["data"]
     except httpx.HTTPError:
         return None
     model = next((model["id"] for model in models if model.get("kind") in (None, Kind.CHAT)), None)

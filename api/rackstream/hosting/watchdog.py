@@ -10,7 +10,7 @@ import httpx
 
 from rackstream.deadline import Deadline
 from rackstream.kit.processes import Program
-from rackstream.tls import tls_context
+from rackstream.limited_http import AsyncLimitedClient
 
 FROZEN_SECONDS: Final = 45.0
 
@@ -26,7 +26,7 @@ async def kill_when_frozen(
     pause = seconds / _CHECKS
     pid = program.pid
     deadline: Deadline | None = None
-    async with httpx.AsyncClient(verify=tls_context(), trust_env=False, timeout=2 * pause) as http:
+    async with AsyncLimitedClient(trust_env=False, timeout=2 * pause) as http:
         while True:
             await asyncio.sleep(pause)
             is_answering = await _answers(http, url)

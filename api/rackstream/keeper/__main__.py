@@ -16,13 +16,12 @@ import sys
 from collections.abc import AsyncIterator
 from functools import partial
 
-import httpx
-
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
 from rackstream.keeper.app import create_app
 from rackstream.keeper.keeper import Keeper
 from rackstream.keeper.planned_gas import planned_day
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
 from rackstream.service.preflight.findings import Finding, report, run_steps
 from rackstream.service.web import request_log
@@ -47,7 +46,7 @@ async def _examine(settings: KeeperSettings) -> AsyncIterator[Finding]:
     account = settings.signer(settings.chain_id).address
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     client = chain.connect(settings, deployment)
-    async with httpx.AsyncClient() as http:
+    async with AsyncLimitedClient() as http:
         is_running, port = await host.port(http, settings, account, "keeper")
         yield port
         plan = partial(planned_day, Platform(client, deployment).registry, settings.interval_s)

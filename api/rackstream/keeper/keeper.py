@@ -32,6 +32,7 @@ from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.lifecycle import Loop
 from rackstream.service.runtime import Runtime
 from rackstream.service.transactions.sender import Call
@@ -39,7 +40,6 @@ from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import KeeperSettings
 from rackstream.store.database import Database
 from rackstream.store.transactions import TransactionState
-from rackstream.tls import tls_context
 from rackstream.types import Digest
 
 _log = structlog.get_logger(__name__)
@@ -83,9 +83,7 @@ class Keeper:
             deployment, *settings.rpc_urls, is_following=True
         )
         self._platform = platform = Platform(client, deployment)
-        self._http = httpx.AsyncClient(
-            verify=tls_context(), limits=httpx.Limits(max_connections=None)
-        )
+        self._http = AsyncLimitedClient(limits=httpx.Limits(max_connections=None))
         context = TaskContext(platform, self.address, settings.least_usd6, self.metrics.registry)
         self._directory = Directory(client, platform.oracle.address, settings.platform_url)
         self._follows = bool(settings.platform_url and not settings.reporters)

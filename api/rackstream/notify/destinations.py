@@ -11,8 +11,8 @@ from typing import Final
 import httpx
 
 from rackstream.errors import InvalidInput
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import redacted
-from rackstream.tls import tls_context
 
 _TIMEOUT_SECONDS: Final = 30
 
@@ -82,7 +82,7 @@ def parse_heartbeat(url: object) -> str:
 async def beat(url: str) -> bool:
     """Call a heartbeat URL, and return whether it answered with success."""
     try:
-        async with httpx.AsyncClient(verify=tls_context(), follow_redirects=True) as http:
+        async with AsyncLimitedClient(follow_redirects=True) as http:
             return (await http.get(url)).is_success
     except (httpx.HTTPError, httpx.InvalidURL):
         return False

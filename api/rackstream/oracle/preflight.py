@@ -26,6 +26,7 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_start
 from rackstream.domain.telemetry.reports import quorum
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.errors import InvalidInput, RackstreamError, Unavailable
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS
 from rackstream.oracle.onchain.planned_gas import planned_day
 from rackstream.oracle.peers.client import Peer
@@ -88,7 +89,7 @@ class Setup:
 async def examine(setup: Setup) -> AsyncIterator[Finding]:
     """Run all checks, and yield the findings in the order in which they should be fixed."""
     client = chain.connect(setup.settings, setup.deployment)
-    async with httpx.AsyncClient(timeout=setup.settings.peer_timeout_s) as http:
+    async with AsyncLimitedClient(timeout=setup.settings.peer_timeout_s) as http:
         try:
             usable_client = None
             async for finding in chain.nodes(client, _PREFIX):

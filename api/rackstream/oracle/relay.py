@@ -18,8 +18,10 @@ from typing import Final, NamedTuple
 import httpx
 from fastapi import APIRouter, FastAPI, Request, Response
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.domain.attestation.proofs import MAX_PROOF_BYTES
 from rackstream.errors import Overloaded, UpstreamUnavailable, reason_of
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.service.web.application import get_livez, make_app
 from rackstream.service.web.openapi import read_body
@@ -45,7 +47,9 @@ class Relay:
 
     def __init__(self, reporter: str, client: httpx.AsyncClient | None = None) -> None:
         self._reporter = reporter.rstrip("/")
-        self._client = client or httpx.AsyncClient(timeout=_TIMEOUT_SECONDS)
+        self._client = client or AsyncLimitedClient(
+            max_bytes=BULK_MAX_BYTES, timeout=_TIMEOUT_SECONDS
+        )
         self._queue: deque[tuple[bytes, asyncio.Future[RelayedResponse]]] = deque()
         self._waiting_bytes = 0
         self._has_batches = asyncio.Event()

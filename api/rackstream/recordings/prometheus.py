@@ -14,6 +14,10 @@ from pydantic_core import from_json
 from rackstream.config_files import read_text
 from rackstream.errors import Malformed, SourceUnavailable
 from rackstream.redaction import host_of
+from rackstream.types import MAX_GPUS
+
+MAX_RESPONSE_BYTES: Final = 16_384 * MAX_GPUS
+"""One response can hold every series of every GPU, each with all its labels."""
 
 LATE_INTERVALS: Final = 1.5
 """A gap of up to this many scrape intervals is regular. An outage begins only if a scrape is

@@ -31,10 +31,10 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import Busy, Malformed, NotAuthorised, StoreUnavailable, UpstreamFault
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import redacted
 from rackstream.service.web.rate_limit import Allowance
 from rackstream.store.investors.sponsored_gas import SponsoredGas, Ticket
-from rackstream.tls import tls_context
 from rackstream.types import Address
 
 _log = structlog.get_logger(__name__)
@@ -93,7 +93,7 @@ class Paymaster:
         self._url = url
         self._context = context
         self._gas = SponsoredGas(database_url, wallet_wei, day_wei)
-        self._http = httpx.AsyncClient(verify=tls_context(), timeout=20)
+        self._http = AsyncLimitedClient(timeout=20)
         self._allowance = Allowance(per_second=2)
 
     async def close(self) -> None:

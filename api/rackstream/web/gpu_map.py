@@ -18,6 +18,7 @@ from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.kit.caches import Turns, cached
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import clock
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.tls import tls_context
 from rackstream.types import EPOCH_SECONDS, ClusterId
@@ -130,7 +131,7 @@ class GpuMapReader:
         start = epoch * EPOCH_SECONDS
         query = f"from={start}&to={start + EPOCH_SECONDS}&step={EPOCH_SECONDS}&byGpu=true"
         tls = await asyncio.to_thread(tls_context)
-        async with httpx.AsyncClient(verify=tls, timeout=_TIMEOUT_SECONDS) as http:
+        async with AsyncLimitedClient(verify=tls, timeout=_TIMEOUT_SECONDS) as http:
             for url in self._urls:
                 address = f"{url.rstrip('/')}/v1/clusters/{cluster_id}/metrics?{query}"
                 try:

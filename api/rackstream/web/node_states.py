@@ -15,10 +15,10 @@ from rackstream.domain.signing.codec import parse_hex, parse_json, to_hex
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.nodes import NodeCensus, NodeStates
-from rackstream.errors import Incoherent, InvalidInput, Oversized, reason_of
+from rackstream.errors import Incoherent, InvalidInput, reason_of
 from rackstream.kit.caches import cached
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import ClusterId
 
 _log = structlog.get_logger("rackstream.web")
@@ -27,7 +27,6 @@ _TIMEOUT_SECONDS: Final = 5
 _LISTED_NODES: Final = 100
 _KEPT_SECONDS: Final = 30
 _KEPT_CLUSTERS: Final = 64
-_MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 
 _NODE_STATES: Final = TypeAdapter(NodeStates)
@@ -54,7 +53,7 @@ class NodeStateReader:
 
     @cached(_KEPT_CLUSTERS)
     async def _ask(self, cluster_id: ClusterId, root: bytes, now: int) -> NodeStates | None:
-        async with httpx.AsyncClient(verify=tls_context()) as http:
+        async with AsyncLimitedClient() as http:
             for url in self._urls:
                 cluster = f"{url.rstrip('/')}/v1/clusters/{cluster_id}"
                 try:
@@ -66,13 +65,7 @@ class NodeStateReader:
 
 
 async def download(http: httpx.AsyncClient, url: str) -> bytes:
-    body = bytearray()
-    async with http.stream("GET", url) as response:
-        async for part in response.raise_for_status().aiter_bytes():
-            body += part
-            if len(body) > _MAX_ANSWER_BYTES:
-                raise Oversized("bytes", len(body), _MAX_ANSWER_BYTES)
-    return bytes(body)
+    return (await http.get(url)).raise_for_status().content
 
 
 async def _nodes(http: httpx.AsyncClient, cluster: str, root: bytes, now: int) -> NodeStates:

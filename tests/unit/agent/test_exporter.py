@@ -13,6 +13,7 @@ from rackstream.agent.sources import exporter
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, addresses_of
 from rackstream.errors import ConfigurationError, SourceUnavailable
+from rackstream.limited_http import AsyncLimitedClient
 from tests.unit.agent.test_dcgm import TEXT, without
 
 URL = "http://node-7:9400/metrics"
@@ -29,7 +30,7 @@ def meter_with(answer: httpx.Response | Exception) -> ExporterMeter:
             raise answer
         return answer
 
-    client = httpx.AsyncClient(transport=httpx.MockTransport(handle))
+    client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
     return ExporterMeter([URL], parse_dcgm, client, one_address)
 
 
@@ -55,7 +56,7 @@ async def test_read__exporter_returns_an_error__is_unavailable_with_its_status()
 
 async def test_read__endless_answer__is_unavailable():
     meter = meter_with(httpx.Response(200, content=b"#" * (16 * 1024 * 1024 + 1)))
-    with pytest.raises(SourceUnavailable, match="16777217 bytes, at most 16777216"):
+    with pytest.raises(SourceUnavailable, match="larger than 16777216 bytes"):
         await meter.read()
     await meter.close()
 
@@ -67,7 +68,7 @@ async def test_read__several_exporters__one_that_fails_does_not_affect_the_other
         text = without("x") if request.url.host == "both" else without("DCGM_FI_DEV_XID")
         return httpx.Response(200, text=text)
 
-    client = httpx.AsyncClient(transport=httpx.MockTransport(handle))
+    client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
     urls = ["http://both/metrics", "http://down/metrics", "http://again/metrics"]
     meter = ExporterMeter(urls, parse_dcgm, client, one_address)
     readings = await meter.read()
@@ -90,7 +91,7 @@ async def test_read__host_with_several_addresses__reads_the_exporter_at_each():
         assert host == "exporters"
         return [*busy, "192.0.2.3"]
 
-    client = httpx.AsyncClient(transport=httpx.MockTransport(handle))
+    client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
     meter = ExporterMeter(["http://exporters:9400/metrics"], parse_dcgm, client, resolve)
     readings = await meter.read()
     assert [(gpu.uuid, gpu.busy_bps) for gpu in readings.gpus] == [
@@ -114,7 +115,7 @@ async def test_read__energy_counter_stands_still__gpu_is_missing_until_it_moves(
         ]
         return httpx.Response(200, text="".join(lines))
 
-    client = httpx.AsyncClient(transport=httpx.MockTransport(handle))
+    client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
     meter = ExporterMeter([URL], parse_dcgm, client, one_address, stale_seconds=0)
     found = [await meter.read() for _ in range(3)]
     assert [[gpu.uuid for gpu in readings.gpus] for readings in found] == [

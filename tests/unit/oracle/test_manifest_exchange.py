@@ -10,6 +10,7 @@ import pytest
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.gpu_table import GpuTable
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.oracle.peers.client import Peer
 from rackstream.oracle.samples.manifest_exchange import ManifestExchange
 from rackstream.oracle.samples.manifests import Manifests
@@ -76,7 +77,7 @@ async def test_run_once__manifests_missing__taken_from_the_peer_that_has_them():
         known = at_peer.get(root)
         return httpx.Response(200, text=known.to_manifest()) if known else httpx.Response(503)
 
-    http = httpx.AsyncClient(transport=httpx.MockTransport(answer))
+    http = AsyncLimitedClient(transport=httpx.MockTransport(answer))
     peer = Peer(Address("0x" + "22" * 20), "http://peer.invalid", http)
     chain, store, clock = cast(Any, Chain()), Store(), ManualClock(7_200)
     manifests = Manifests(chain, cast(Any, store), clock)

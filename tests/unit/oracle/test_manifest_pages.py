@@ -80,7 +80,7 @@ async def reporter(database, monkeypatch):
         monkeypatch.setattr(module, "PAGE_GPUS", 8)
     reporter, loop = Reporter(database), asyncio.get_running_loop()
 
-    def request(method, url, path, content=None, client=None):
+    def request(client, method, url, path, content=None):
         sent = reporter.http.request(method, path, content=content)
         return asyncio.run_coroutine_threadsafe(sent, loop).result()
 

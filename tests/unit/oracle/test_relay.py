@@ -5,6 +5,7 @@ import asyncio
 import httpx
 
 from rackstream.concurrency import cancel
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.oracle.relay import Relay, create_relay_app
 
 
@@ -14,9 +15,11 @@ def test_relay__attested_cluster__passes_challenges_and_proofs_on():
         return httpx.Response(202, text=said.strip())
 
     async def ask():
-        relay = Relay("http://reporter", httpx.AsyncClient(transport=httpx.MockTransport(reporter)))
+        relay = Relay(
+            "http://reporter", AsyncLimitedClient(transport=httpx.MockTransport(reporter))
+        )
         transport = httpx.ASGITransport(create_relay_app(relay))
-        async with httpx.AsyncClient(transport=transport, base_url="http://relay") as agent:
+        async with AsyncLimitedClient(transport=transport, base_url="http://relay") as agent:
             return [
                 await agent.get("/v1/challenges/7?clusterId=1"),
                 await agent.post("/v1/proofs", content=b"{}"),
@@ -30,7 +33,7 @@ def test_relay__attested_cluster__passes_challenges_and_proofs_on():
 
 async def test_submit__reporters_url_is_malformed__tells_the_agent_to_retry():
     transport = httpx.MockTransport(lambda _: httpx.Response(202))
-    relay = Relay("http://reporter:port", httpx.AsyncClient(transport=transport))
+    relay = Relay("http://reporter:port", AsyncLimitedClient(transport=transport))
     running = asyncio.create_task(relay.run())
     submitting = asyncio.create_task(relay.submit(b"{}"))
 

@@ -15,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from rackstream.agent.sources.meter import Reading, Readings
 from rackstream.errors import ConfigurationError, SourceUnavailable, reason_of
+from rackstream.limited_http import AsyncLimitedClient, at_most
 from rackstream.recordings.gpu_metrics import UNITS, Unit
 
 MAX_BYTES = 16 * 1024 * 1024
@@ -100,8 +101,8 @@ class ExporterMeter:
         except httpx.InvalidURL as error:
             raise ConfigurationError(f"the URL of an exporter is invalid: {error}") from None
         self._parse = parse
-        self._client = client or httpx.AsyncClient(timeout=TIMEOUT_SECONDS)
-        self._direct_client = client or httpx.AsyncClient(
+        self._client = client or AsyncLimitedClient(timeout=TIMEOUT_SECONDS)
+        self._direct_client = client or AsyncLimitedClient(
             timeout=TIMEOUT_SECONDS, mounts={"http://": None, "https://": None}
         )
         self._resolve = resolve
@@ -154,7 +155,7 @@ class ExporterMeter:
         """Read one exporter's GPUs. On failure, return no readings and an error message."""
         shown = str(url) if address is None else f"{url} at {address}"
         client = self._client if address is None else self._direct_client
-        request = client.build_request("GET", url)
+        request = client.build_request("GET", url, extensions=at_most(MAX_BYTES))
         if address is not None:
             # The request, with its Host header, goes to this address; TLS expects the host's name.
             request.url = url.copy_with(host=address)
@@ -166,11 +167,6 @@ class ExporterMeter:
             return Readings((), (f"{shown} cannot be reached: {reason_of(error)}",))
         if answer.status_code != httpx.codes.OK:
             return Readings((), (f"{shown} answered with HTTP status {answer.status_code}",))
-        size = len(answer.content)
-        if size > MAX_BYTES:
-            return Readings(
-                (), (f"{shown} answered with {size} bytes, at most {MAX_BYTES} are allowed",)
-            )
         try:
             return self._parse(answer.text)
         except SourceUnavailable as error:

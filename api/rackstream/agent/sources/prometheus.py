@@ -19,8 +19,9 @@ from rackstream.agent.sources import dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, Metric, in_units
 from rackstream.agent.sources.meter import Readings
 from rackstream.errors import SourceUnavailable, reason_of
+from rackstream.limited_http import at_most
 from rackstream.recordings.gpu_metrics import BUSY, UNITS, model_of, name_matcher, uuid_of
-from rackstream.recordings.prometheus import LATE_INTERVALS, Prometheus, Series
+from rackstream.recordings.prometheus import LATE_INTERVALS, MAX_RESPONSE_BYTES, Prometheus, Series
 
 MAX_AGE_SECONDS: Final = 90
 """One and a half times Prometheus's default interval between scrapes."""
@@ -79,7 +80,9 @@ class PrometheusMeter(ExporterMeter):
 
     async def _query(self, query: str) -> list[Series]:
         request = self._server.request("query", query=query)
-        return self._server.series_in(await self._client.get(**request, timeout=None))
+        limit = at_most(MAX_RESPONSE_BYTES)
+        response = await self._client.get(**request, timeout=None, extensions=limit)
+        return self._server.series_in(response)
 
     def _scrape_to_show(self, uuid: str, series: Sequence[Series], now: float) -> float | None:
         """Return the time of the scrape that stands for the GPU now. None if it is down."""

@@ -22,6 +22,7 @@ from typing import Any, Final
 import httpx
 
 from rackstream.audit.checks.charges import KeyChannel, KnownReceipt
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.published_batches import PublishedBatch
@@ -30,6 +31,7 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import parse_digest, parse_json, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import InvalidInput, Malformed, NotFound, RackstreamError, reason_of
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import Address, Digest
 
@@ -62,7 +64,7 @@ class ReceiptSource:
         self.urls = [url.rstrip("/") for url in gateways]
         self._gateways: dict[Address, str] | None = None
         self._silent: list[str] = []
-        self._client = httpx.AsyncClient(timeout=_TIMEOUT_SECONDS)
+        self._client = AsyncLimitedClient(max_bytes=BULK_MAX_BYTES, timeout=_TIMEOUT_SECONDS)
         self._batches: dict[tuple[Address, Digest], PublishedBatch] = {}
         self.receipts: dict[Digest, KnownReceipt] = {}
         self.listed_until: dict[KeyChannel, int] = {}

@@ -24,6 +24,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from rackstream.archive.files import Archive, gpus_name, proposal_name
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.domain.signing.codec import parse_digest, parse_json, parse_list, parse_uint, to_hex
 from rackstream.domain.telemetry.manifest_pages import parse_whole
 from rackstream.domain.telemetry.shards import parse_shard_roots
@@ -35,6 +36,7 @@ from rackstream.errors import (
     NotFound,
     reason_of,
 )
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import UINT32_MAX, ClusterId, Digest, Epoch
 
@@ -80,7 +82,9 @@ class SampleSource:
         self._folder = folder
         self._reporters = [url.rstrip("/") for url in reporters]
         self._silent: dict[str, str] = {}
-        self._client = client or httpx.AsyncClient(timeout=_TIMEOUT_SECONDS)
+        self._client = client or AsyncLimitedClient(
+            max_bytes=BULK_MAX_BYTES, timeout=_TIMEOUT_SECONDS
+        )
 
     @property
     def is_empty(self) -> bool:

@@ -44,8 +44,8 @@ from rackstream.errors import (
     RackstreamError,
     reason_of,
 )
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import Address
 
 _log = structlog.get_logger(__name__)
@@ -165,7 +165,7 @@ class Directory:
         try:
             require_safe(httpx.Request("POST", self.url))
             async with (
-                httpx.AsyncClient(verify=tls_context()) as http,
+                AsyncLimitedClient() as http,
                 http.stream("POST", self.url, json=announcement.to_json()) as answer,
             ):
                 answer.raise_for_status()

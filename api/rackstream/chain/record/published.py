@@ -31,6 +31,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import RecordMismatch, findings
 from rackstream.errors import ConfigurationError, DeploymentMalformed, DeploymentMissing, reason_of
+from rackstream.limited_http import LimitedClient, ResponseTooLarge
 from rackstream.option_names import option
 from rackstream.redaction import host_of
 
@@ -58,6 +59,8 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
     known = _load(folder, chain_id)
     try:
         content = download(url)
+    except ResponseTooLarge as error:
+        raise DeploymentMalformed(host_of(url), f"it has more than {MAX_BYTES} bytes") from error
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         if known is None:
             raise ConfigurationError(
@@ -104,11 +107,12 @@ def _load(folder: Path, chain_id: int) -> Deployment | None:
 
 
 def download(url: str) -> bytes:
-    """Download over TLS. Raises httpx.HTTPError, ConfigurationError or DeploymentMalformed."""
+    """Download over TLS. Raises httpx.HTTPError or ConfigurationError."""
     body = bytearray()
     deadline = time.monotonic() + MAX_SECONDS
     with (
-        httpx.Client(
+        LimitedClient(
+            max_bytes=MAX_BYTES,
             timeout=_TIMEOUT_SECONDS,
             follow_redirects=True,
             event_hooks={"request": [require_safe]},
@@ -118,8 +122,6 @@ def download(url: str) -> bytes:
         response.raise_for_status()
         for chunk in response.iter_bytes():
             body += chunk
-            if len(body) > MAX_BYTES:
-                raise DeploymentMalformed(host_of(url), f"it has more than {MAX_BYTES} bytes")
             if time.monotonic() > deadline:
                 raise httpx.ReadTimeout(f"more than {MAX_SECONDS} s", request=response.request)
     return bytes(body)

@@ -22,7 +22,6 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
-import httpx
 import uvloop
 from rich.console import Console
 from rich.markup import escape
@@ -73,6 +72,7 @@ from rackstream.kit.processes import (
     free_ports,
     run_stopped_by_signals,
 )
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.recordings.files import load_llm_trace, save_parsed
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.tables.layout import NO_LAYOUT, Layout
@@ -310,7 +310,7 @@ class _Run:
         leases = leased_gpus(trace, opened.term("gpuCount"), has_wholesale=has_wholesale)
         async with (
             actors_on(self._anvil, self._supervisor, self._records) as actors,
-            httpx.AsyncClient(transport=FastTransport()) as http,
+            AsyncLimitedClient(transport=FastTransport()) as http,
             aclosing(
                 InferenceCustomers(opened, self._gateway.url, actors.chain, price)
             ) as customers,

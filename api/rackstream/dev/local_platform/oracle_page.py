@@ -15,6 +15,7 @@ import httpx
 from fastapi import APIRouter, FastAPI, Request, Response
 
 from rackstream.agent.push_route import MAX_BYTES, PATH
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.dev.local_platform.readings import ReportedHour, report_readings
 from rackstream.errors import (
     ConfigurationError,
@@ -24,9 +25,9 @@ from rackstream.errors import (
     reason_of,
 )
 from rackstream.kit.cli.connection import Connection, open_platform
+from rackstream.limited_http import LimitedClient
 from rackstream.service.web.application import make_app
 from rackstream.service.web.openapi import problems, read_body, request_body
-from rackstream.tls import tls_context
 
 _FORWARDED: Final = (
     "/v1/clusters",
@@ -109,7 +110,8 @@ def _add_routes_of(reporter: str, app: FastAPI) -> None:
     def get(path: str, query: str = "") -> httpx.Response:
         url = httpx.URL(reporter, path=path, query=query.encode())
         try:
-            return httpx.get(url, verify=tls_context(), timeout=_TIMEOUT_SECONDS, trust_env=False)
+            with LimitedClient(max_bytes=BULK_MAX_BYTES, trust_env=False) as http:
+                return http.get(url, timeout=_TIMEOUT_SECONDS)
         except httpx.HTTPError as error:
             raise PeerUnavailable(reporter, reason_of(error)) from error
 

@@ -10,13 +10,14 @@ from typing import Any, Final
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
 from rackstream.domain.telemetry.gpu_table import PAGE_GPUS
 from rackstream.domain.telemetry.manifest_pages import Difference, parse_served_page, proven_pages
 from rackstream.errors import Incoherent, InvalidInput, PeerUnavailable, UnknownCluster, reason_of
+from rackstream.limited_http import LimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import ClusterId
 
 _PATIENCE_SECONDS: Final = 60.0
@@ -61,21 +62,21 @@ def submit(
 def _send(url: str, gpus: GpuSet, earlier: GpuSet | None) -> httpx.Response:
     """Send the manifest, trying the most compact form first. Returns the last answer."""
     path = f"/v1/clusters/{gpus.cluster_id}/gpus"
-    with httpx.Client(verify=tls_context()) as client:
+    with LimitedClient(max_bytes=BULK_MAX_BYTES) as client:
         if earlier is not None:
             difference = Difference.between(earlier, gpus)
             if max(len(difference.removed), len(difference.added)) <= PAGE_GPUS:
-                answer = _request("POST", url, f"{path}/difference", difference.to_json(), client)
+                answer = _request(client, "POST", url, f"{path}/difference", difference.to_json())
                 if answer.is_success:
                     return answer
         if len(gpus) > PAGE_GPUS:
             for page in proven_pages(gpus):
-                answer = _request("POST", url, f"{path}/pages", page, client)
+                answer = _request(client, "POST", url, f"{path}/pages", page)
                 if not answer.is_success or _fields(answer).get("isStored"):
                     break
             if not _lacks_route(answer):
                 return answer
-        return _request("PUT", url, path, gpus.to_manifest().encode(), client)
+        return _request(client, "PUT", url, path, gpus.to_manifest().encode())
 
 
 def _lacks_route(answer: httpx.Response) -> bool:
@@ -94,7 +95,8 @@ def submit_to_any(urls: Sequence[str], gpus: GpuSet) -> None:
 
 def is_submitted(url: str, cluster_id: int) -> bool:
     """Whether the reporter at `url` has the cluster's GPU manifest. Raises PeerUnavailable."""
-    answer = _request("GET", url, f"/v1/clusters/{cluster_id}")
+    with LimitedClient(max_bytes=BULK_MAX_BYTES) as client:
+        answer = _request(client, "GET", url, f"/v1/clusters/{cluster_id}")
     if not answer.is_success:
         raise PeerUnavailable(host_of(url), _detail(answer))
     return _fields(answer).get("gpusKnown") is not None
@@ -105,10 +107,10 @@ def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
     gpus: list[GpuRecord] = []
     page = 0
     pages = 1
-    with httpx.Client(verify=tls_context()) as client:
+    with LimitedClient(max_bytes=BULK_MAX_BYTES) as client:
         while page < pages:
             path = f"/v1/clusters/{cluster_id}/gpus?epoch={epoch}&page={page}"
-            answer = _request("GET", url, path, client=client)
+            answer = _request(client, "GET", url, path)
             if not answer.is_success:
                 raise PeerUnavailable(host_of(url), _detail(answer))
             table, pages = parse_served_page(answer.content)
@@ -148,14 +150,10 @@ def require(url: str, cluster_id: int) -> None:
 
 
 def _request(
-    method: str,
-    url: str,
-    path: str,
-    content: bytes | None = None,
-    client: httpx.Client | None = None,
+    client: httpx.Client, method: str, url: str, path: str, content: bytes | None = None
 ) -> httpx.Response:
     try:
-        return (client or httpx).request(
+        return client.request(
             method,
             url.rstrip("/") + path,
             content=content,

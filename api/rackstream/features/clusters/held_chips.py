@@ -9,6 +9,7 @@ import httpx
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict, PeerUnavailable, reason_of
+from rackstream.limited_http import LimitedClient
 from rackstream.redaction import host_of
 
 _ASKED: Final = 256
@@ -20,11 +21,10 @@ def require_free(url: str, gpus: GpuSet) -> None:
     pdis = [pdi for gpu in gpus if (pdi := split_name(gpu.uuid).pdi)]
     for at in range(0, len(pdis), _ASKED):
         try:
-            answer = httpx.get(
-                f"{url.rstrip('/')}/v1/chips",
-                params={"pdi": pdis[at : at + _ASKED]},
-                timeout=_TIMEOUT_SECONDS,
-            )
+            with LimitedClient(timeout=_TIMEOUT_SECONDS) as http:
+                answer = http.get(
+                    f"{url.rstrip('/')}/v1/chips", params={"pdi": pdis[at : at + _ASKED]}
+                )
             holders = {
                 it["pdi"]: it["clusterId"] for it in answer.raise_for_status().json()["chips"]
             }

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-import httpx
-
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.leases.book import PostedLeaseOffer, read_book
 from rackstream.chain.leases.contract import LeaseOffer, Leases
@@ -24,8 +22,8 @@ from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.refund_risks import RefundRisks
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import option
-from rackstream.tls import tls_context
 from rackstream.types import (
     EPOCH_SECONDS,
     UINT32_MAX,
@@ -251,7 +249,7 @@ async def plan_settlement(
     if until <= lease.settled_until_epoch:
         return Plan(note=f"Lease {lease_id} has no unsettled hour that is final.")
     domain = leases_domain(platform.chain_id, contract.address)
-    async with httpx.AsyncClient(verify=tls_context()) as http:
+    async with AsyncLimitedClient() as http:
         agreed = await StatementCollector(http, reporter_urls, domain).collect(
             lease, Epoch(until), await platform.oracle.reporters()
         )

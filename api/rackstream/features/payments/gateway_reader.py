@@ -17,8 +17,8 @@ from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.errors import GatewayUnavailable, NotFound, reason_of
 from rackstream.kit.caches import Cache
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import Address
 
 _TIMEOUT_SECONDS: Final = 10
@@ -64,7 +64,7 @@ class GatewayReader:
     """
 
     def __init__(self, url: str | None) -> None:
-        self._http = httpx.AsyncClient(timeout=_TIMEOUT_SECONDS, verify=tls_context())
+        self._http = AsyncLimitedClient(max_bytes=_MAX_ANSWER_BYTES, timeout=_TIMEOUT_SECONDS)
         self._use(url)
 
     def _use(self, url: str | None) -> None:
@@ -102,23 +102,16 @@ class GatewayReader:
 
     async def get(self, path: str, also: int = httpx.codes.OK) -> bytes | None:
         """GET `path` and return the body, or None for 404. Accepts status 200 and status `also`."""
-        body = bytearray()
         try:
-            async with (
-                asyncio.timeout(_TIMEOUT_SECONDS),
-                self._http.stream("GET", f"{self.url}{path}") as answer,
-            ):
-                if answer.status_code == httpx.codes.NOT_FOUND:
-                    return None
-                if answer.status_code not in (httpx.codes.OK, also):
-                    raise self._unavailable(f"status {answer.status_code}")
-                async for part in answer.aiter_bytes():
-                    body += part
-                    if len(body) > _MAX_ANSWER_BYTES:
-                        raise self._unavailable(f"more than {_MAX_ANSWER_BYTES:,} bytes")
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                answer = await self._http.get(f"{self.url}{path}")
         except (httpx.HTTPError, TimeoutError) as error:
             raise self._unavailable(reason_of(error)) from error
-        return bytes(body)
+        if answer.status_code == httpx.codes.NOT_FOUND:
+            return None
+        if answer.status_code not in (httpx.codes.OK, also):
+            raise self._unavailable(f"status {answer.status_code}")
+        return answer.content
 
     async def _read_catalogue(self) -> Catalogue:
         answer = await self.get("/v1/models") or b""

@@ -6,10 +6,12 @@ from pathlib import Path
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.errors import Incoherent, InvalidInput, NotFound, reason_of
+from rackstream.limited_http import LimitedClient
 
 
 def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:
@@ -20,7 +22,8 @@ def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:
     parse_receipt_id(receipt_id)
     path = f"/v1/receipts/{receipt_id}"
     try:
-        response = httpx.get(url.rstrip("/") + path, timeout=30)
+        with LimitedClient(max_bytes=BULK_MAX_BYTES, timeout=30) as http:
+            response = http.get(url.rstrip("/") + path)
         content = response.json()
     except (httpx.HTTPError, ValueError) as error:
         raise InvalidInput(

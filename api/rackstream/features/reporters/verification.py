@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint, to_hex
@@ -27,6 +28,7 @@ from rackstream.errors import InvalidInput, Malformed, NotFound, reason_of
 from rackstream.features.reporters import posted_reports
 from rackstream.features.reporters.figures import describe_figures
 from rackstream.formatting import percent
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.types import UINT32_MAX, UINT256_MAX, ClusterId, Digest
 
 
@@ -256,7 +258,7 @@ def _proof(nodes: object, field: str) -> list[Digest]:
 
 async def _answer(url: str, path: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
     try:
-        async with httpx.AsyncClient(timeout=30) as client:
+        async with AsyncLimitedClient(max_bytes=BULK_MAX_BYTES, timeout=30) as client:
             response = await client.get(url.rstrip("/") + path, params=dict(parameters))
         content = response.json()
     except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:

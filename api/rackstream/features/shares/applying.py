@@ -11,8 +11,8 @@ import httpx
 from rackstream.chain.signer import AccountSigner, KeySigner
 from rackstream.domain.signing.codec import parse_json, parse_object, to_hex
 from rackstream.errors import ConfigurationError, Conflict, Malformed, PeerUnavailable, reason_of
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 
 _TIMEOUT_SECONDS: Final = 30
 _MAX_ANSWER_BYTES: Final = 65_536
@@ -32,13 +32,12 @@ async def apply(
         raise ConfigurationError(f"this account cannot sign in here: apply at {page_url}")
     scheme, host, *_ = urlsplit(page_url)
     origin = f"{scheme}://{host}"
-    async with httpx.AsyncClient(verify=tls_context(), timeout=_TIMEOUT_SECONDS) as http:
+    async with AsyncLimitedClient(max_bytes=_MAX_ANSWER_BYTES, timeout=_TIMEOUT_SECONDS) as http:
 
         async def ask(step: str, **body: object) -> dict[str, Any]:
             try:
-                async with http.stream("POST", f"{origin}/admission/{step}", json=body) as response:
-                    content = await anext(response.aiter_bytes(_MAX_ANSWER_BYTES), b"")
-                answer = dict(parse_object(parse_json(content, "answer"), "answer"))
+                response = await http.post(f"{origin}/admission/{step}", json=body)
+                answer = dict(parse_object(parse_json(response.content, "answer"), "answer"))
             except (httpx.HTTPError, Malformed) as error:
                 raise PeerUnavailable(host_of(origin), reason_of(error)) from error
             if not response.is_success or answer.get("state") == "failed":

@@ -21,6 +21,7 @@ from typing import Final
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import local_urls
 from rackstream.chain.views import ClusterSpec
@@ -45,8 +46,8 @@ from rackstream.formatting import duration
 from rackstream.keys import WELL_KNOWN_ACCOUNTS, well_known_key
 from rackstream.kit.local_node import has_shortcuts, move_clock
 from rackstream.kit.processes import is_answering
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import uses_keywords
-from rackstream.tls import tls_context
 from rackstream.types import BPS, CLOSE_SECONDS, Address, EnergySource, Epoch
 
 AGENT_INDEX: Final = 18
@@ -299,7 +300,7 @@ async def describe_dispute_window(platform: Platform) -> str | None:
 
 
 def _http_client() -> httpx.AsyncClient:
-    return httpx.AsyncClient(verify=tls_context(), timeout=_PATIENCE_SECONDS, trust_env=False)
+    return AsyncLimitedClient(max_bytes=BULK_MAX_BYTES, timeout=_PATIENCE_SECONDS, trust_env=False)
 
 
 async def _wait_until_served(

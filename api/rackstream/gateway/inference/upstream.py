@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from pydantic_core import from_json
 
+from rackstream.body_limit import BodyTooLarge
 from rackstream.errors import RackstreamError, UpstreamFault, UpstreamUnavailable, reason_of
 from rackstream.gateway.inference.answers import (
     RequestError,
@@ -234,15 +235,12 @@ class UpstreamResponse:
 
     async def body(self) -> bytes:
         """Read the whole body. Raises UpstreamUnavailable or UpstreamFault."""
-        parts = bytearray()
         try:
-            while not self._response.is_read:
-                parts += await self._response.read()
-                if len(parts) > MAX_ANSWER_BYTES:
-                    raise UpstreamFault(f"the answer is larger than {MAX_ANSWER_BYTES} bytes")
+            return await self._response.read_all(MAX_ANSWER_BYTES)
+        except BodyTooLarge:
+            raise UpstreamFault(f"the answer is larger than {MAX_ANSWER_BYTES} bytes") from None
         except (TimeoutError, ConnectionError) as error:
             raise self._broken("answer", error) from None
-        return bytes(parts)
 
     async def begin_stream(self, idle_seconds: float) -> None:
         """Wait for the stream's first event. `idle_seconds` is the timeout between later events.
@@ -439,12 +437,7 @@ class Upstreams:
             milliseconds = round((clock.time() - started) * 1_000)
             if upstream.round_trip_ms is None or milliseconds < upstream.round_trip_ms:
                 upstream.round_trip_ms = milliseconds
-            body = bytearray()
-            while part := await response.read():
-                body += part
-                if len(body) > _MAX_INFORMATION_BYTES:
-                    raise UpstreamUnavailable(f"{upstream.host}: the answer is too large")
-        return response.status, bytes(body)
+            return response.status, await response.read_all(_MAX_INFORMATION_BYTES)
 
     async def check(
         self, upstream: Upstream, path: str, question: bytes | None, *, seconds: float

@@ -31,6 +31,7 @@ from rackstream.gateway.inference.fleet import Fleet, load_fleet
 from rackstream.gateway.preflight import fleet as check_fleet
 from rackstream.gateway.preflight import stablecoin
 from rackstream.gateway.preflight.weights import weights
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, run_steps
 from rackstream.service.transactions.gas_cost import GasCost
@@ -61,7 +62,7 @@ async def examine(setup: Setup) -> AsyncIterator[Finding]:
     """Run all checks and yield their findings, in the order in which to fix problems."""
     client = chain.connect(setup.settings, setup.deployment)
     timeout = httpx.Timeout(_ANSWER_SECONDS, connect=setup.settings.connect_s)
-    async with httpx.AsyncClient(timeout=timeout) as http:
+    async with AsyncLimitedClient(timeout=timeout) as http:
         try:
             yield good(
                 "account",

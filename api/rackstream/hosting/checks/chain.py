@@ -6,8 +6,6 @@ import asyncio
 import math
 from typing import Final
 
-import httpx
-
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.income_check import Result
 from rackstream.domain.revenue.track_record import is_down
@@ -25,10 +23,10 @@ from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import keystore_of
 from rackstream.hosting.parties import reporter_set_steps
 from rackstream.kit.cli.accounts import address_in
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of, redacted
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
 from rackstream.service.preflight.public_url import failure_at
-from rackstream.tls import tls_context
 from rackstream.types import Epoch
 
 _GOOD_PERCENT: Final = 95
@@ -71,7 +69,7 @@ async def _reporters(config: Config, platform: Platform) -> list[Finding]:
         marks = dict.fromkeys((url.rstrip("/") for url in config.reporters), '"reporter"')
     else:
         marks = {url: signer for signer, url in published.items()}
-    async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
+    async with AsyncLimitedClient(timeout=10) as http:
         failures = await asyncio.gather(
             *(failure_at(http, url, "reporter", mark) for url, mark in marks.items())
         )

@@ -14,8 +14,8 @@ from rackstream.formatting import counted
 from rackstream.hosting import programs
 from rackstream.hosting.config import Config
 from rackstream.kit.cli.accounts import find_signer
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight.findings import Finding, good, noted, unchecked
-from rackstream.tls import tls_context
 from rackstream.types import Address
 
 
@@ -50,7 +50,7 @@ async def pending_applications(config: Config) -> list[int]:
     if (url := programs.urls_of(config).get("admissions")) is None:
         return []
     headers = {b"Authorization": b"Bearer " + programs.token_file(config).read_bytes().strip()}
-    async with httpx.AsyncClient(verify=tls_context(), timeout=60) as http:
+    async with AsyncLimitedClient(timeout=60) as http:
         answer = await http.get(f"{url}/v1/applications?state=pending", headers=headers)
     return [application["createdAt"] for application in answer.raise_for_status().json()]
 

@@ -23,10 +23,10 @@ from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
 from rackstream.hosting.keystores import keystore_of
 from rackstream.kit.cli.accounts import address_in
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.health import disk_failure
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, unchecked
 from rackstream.service.preflight.public_url import failure_at
-from rackstream.tls import tls_context
 
 BACKUP_FILE: Final = "last-backup"
 """A file in the data folder that holds the Unix time and the path of the last backup."""
@@ -53,7 +53,7 @@ _NOT_LIVE: Final = "ask the cluster's trustee or issuer: `rackstream apply` show
 async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
     """Check the services, the disk and the backup. If `is_thorough` is false, skip the web server's
     readiness check, because that check sends requests to the chain node."""
-    async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
+    async with AsyncLimitedClient(timeout=10) as http:
         checks = [_service(config, http, name, is_thorough=is_thorough) for name in config.services]
         groups = await asyncio.gather(*checks)
     findings = [finding for group in groups for finding in group]

@@ -7,13 +7,13 @@ import json
 import httpx
 from fastapi import Request
 
-from rackstream.tls import tls_context
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.types import Address
 
 
-class AdmissionsClient(httpx.AsyncClient):
+class AdmissionsClient(AsyncLimitedClient):
     def __init__(self, url: str) -> None:
-        super().__init__(base_url=f"{url.rstrip('/')}/v1/public", verify=tls_context(), timeout=30)
+        super().__init__(base_url=f"{url.rstrip('/')}/v1/public", timeout=30)
 
     async def forward(self, request: Request, step: str, body: bytes) -> httpx.Response:
         """Ask on behalf of the request's visitor. Raises httpx.HTTPError."""

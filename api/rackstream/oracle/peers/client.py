@@ -19,9 +19,9 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.telemetry.rules import RuleSchedule, parse_schedule
 from rackstream.domain.telemetry.shards import parse_shard_roots
 from rackstream.errors import Malformed, PeerUnavailable, ProposalRefused, reason_of
+from rackstream.limited_http import AsyncLimitedClient, at_most
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.peers.proposals import MAX_PROPOSAL_BYTES, parse_ids
-from rackstream.tls import tls_context
 from rackstream.types import (
     MAX_BATCH_BYTES,
     UINT32_MAX,
@@ -212,19 +212,14 @@ class Peer:
         """Send a GET request, or a POST if there is a `body`, and return the response."""
         method = "GET" if body is None else "POST"
         try:
-            async with self._client.stream(
-                method, self.url + path, params=parameters, content=body
-            ) as response:
-                if response.status_code not in accepted:
-                    raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
-                answer = bytearray()
-                async for chunk in response.aiter_bytes():
-                    answer += chunk
-                    if len(answer) > limit:
-                        raise PeerUnavailable(self.address, f"{path}: more than {limit} bytes")
-                return bytes(answer)
+            response = await self._client.request(
+                method, self.url + path, params=parameters, content=body, extensions=at_most(limit)
+            )
         except _FAILURES as error:
             raise self._unavailable(error) from error
+        if response.status_code not in accepted:
+            raise PeerUnavailable(self.address, f"{path}: HTTP {response.status_code}")
+        return response.content
 
     def _unavailable(self, error: Exception) -> PeerUnavailable:
         return PeerUnavailable(self.address, reason_of(error))
@@ -243,9 +238,7 @@ def connect(
     urls: Mapping[Address, str], own: Address, timeout_seconds: float
 ) -> tuple[httpx.AsyncClient, dict[Address, Peer]]:
     """Create an HTTP client. Return it and the peers by address. The caller must close it."""
-    client = httpx.AsyncClient(
-        verify=tls_context(), timeout=timeout_seconds, follow_redirects=False
-    )
+    client = AsyncLimitedClient(timeout=timeout_seconds, follow_redirects=False)
     peers = {address: Peer(address, url, client) for address, url in urls.items() if address != own}
     return client, peers
 

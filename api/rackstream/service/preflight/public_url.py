@@ -8,12 +8,13 @@ from typing import Final
 import httpx
 
 from rackstream.errors import reason_of
+from rackstream.limited_http import at_most
 
 _ROUTES: Final = {"reporter": "/readyz", "gateway": "/v1/models", "web": "/glossary"}
 """For each service, a route that every release's Caddyfile exposes."""
 
 _TIMEOUT_SECONDS: Final = 10
-_MAX_BYTES: Final = 2**22
+_MAX_BYTES: Final = 16 * 2**20
 
 
 async def failure_at(http: httpx.AsyncClient, url: str, service: str, mark: str) -> str | None:
@@ -21,18 +22,11 @@ async def failure_at(http: httpx.AsyncClient, url: str, service: str, mark: str)
 
     `mark` is a text that only the right service answers, such as its account.
     """
-    body = bytearray()
     try:
-        async with (
-            asyncio.timeout(_TIMEOUT_SECONDS),
-            http.stream("GET", url + _ROUTES[service]) as answer,
-        ):
-            async for part in answer.aiter_bytes():
-                body += part
-                if len(body) > _MAX_BYTES:
-                    break
+        async with asyncio.timeout(_TIMEOUT_SECONDS):
+            answer = await http.get(url + _ROUTES[service], extensions=at_most(_MAX_BYTES))
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
         return f"{url} does not answer ({reason_of(error)})"
-    if mark.lower().encode() in body.lower():
+    if mark.lower().encode() in answer.content.lower():
         return None
     return f"{url} answers with status {answer.status_code}, but not as this {service} service"

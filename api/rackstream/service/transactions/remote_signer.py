@@ -34,6 +34,7 @@ from rackstream.errors import (
     Unavailable,
     reason_of,
 )
+from rackstream.limited_http import AsyncLimitedClient, at_most
 from rackstream.redaction import host_of
 from rackstream.tls import tls_context
 from rackstream.types import Address, Signature
@@ -103,7 +104,7 @@ class RemoteSigner:
         parsed = httpx.URL(url)
         self._url = parsed.copy_with(userinfo=b"")
         self._timeout_seconds = timeout_seconds
-        self._http = httpx.AsyncClient(
+        self._http = AsyncLimitedClient(
             verify=_tls(certificate_file),
             auth=(parsed.username, parsed.password) if parsed.userinfo else None,
             timeout=timeout_seconds,
@@ -167,7 +168,9 @@ class RemoteSigner:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
             async with asyncio.timeout(self._timeout_seconds):
-                status, content = await self._post(body)
+                response = await self._http.post(
+                    self._url, json=body, extensions=at_most(MAX_ANSWER_BYTES)
+                )
         except TimeoutError:
             raise SignerUnavailable(
                 self._host, f"no answer to {method} within {self._timeout_seconds} s"
@@ -175,7 +178,7 @@ class RemoteSigner:
         except httpx.HTTPError as error:
             raise SignerUnavailable(self._host, reason_of(error)) from None
         try:
-            answer = parse_json(content, "answer")
+            answer = parse_json(response.content, "answer")
         except Malformed:
             answer = None
         # Web3Signer also sends an HTTP error status with a refusal, so the body is checked first.
@@ -184,20 +187,9 @@ class RemoteSigner:
             raise SignerRefused(self._host, _printable(f"{method}: {refusal.get('message')}"))
         if not isinstance(answer, Mapping) or "result" not in answer:
             raise SignerUnavailable(
-                self._host, f"its answer to {method} (HTTP {status}) is not JSON-RPC"
+                self._host, f"its answer to {method} (HTTP {response.status_code}) is not JSON-RPC"
             )
         return answer["result"]
-
-    async def _post(self, body: object) -> tuple[int, bytes]:
-        async with self._http.stream("POST", self._url, json=body) as response:
-            content = bytearray()
-            async for chunk in response.aiter_bytes():
-                content += chunk
-                if len(content) > MAX_ANSWER_BYTES:
-                    raise SignerUnavailable(
-                        self._host, f"its answer is larger than {MAX_ANSWER_BYTES} bytes"
-                    )
-            return response.status_code, bytes(content)
 
     @contextmanager
     def _require_match(self) -> Iterator[None]:

@@ -11,6 +11,7 @@ from rackstream.domain.leases.lease_statement import LeaseStatement, leases_doma
 from rackstream.domain.signing.signatures import Signer, recover
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import StatementCollector
+from rackstream.limited_http import AsyncLimitedClient
 from tests.support.gpu_leases import NOAH, START, answer_of, lease_of
 
 DOMAIN = leases_domain(31337, NOAH)
@@ -47,7 +48,7 @@ async def collect(*answers):
         return await answers[request.url.port - 1](int(request.url.params["until"]))
 
     urls = [f"http://reporter:{number + 1}/" for number in range(len(answers))]
-    async with httpx.AsyncClient(transport=httpx.MockTransport(route)) as http:
+    async with AsyncLimitedClient(transport=httpx.MockTransport(route)) as http:
         collector = StatementCollector(http, urls, DOMAIN)
         return await collector.collect(lease_of(1), START + 10, [one.address for one in REPORTERS])
 
@@ -60,7 +61,7 @@ FAULTS = {
     "HTTP 404 'Not Found'": responds(404, b'{"detail": "Not Found"}'),
     "HTTP 502": responds(502, b"<html>"),
     "expected an object": responds(200, b"[]"),
-    "at most 8192": responds(200, b" " * 10_000),
+    "larger than 8192 bytes": responds(200, b" " * 10_000),
     "ConnectError": is_down,
 }
 

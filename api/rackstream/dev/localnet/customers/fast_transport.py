@@ -7,6 +7,7 @@ import asyncio
 
 import httpx
 
+from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.deadline import Deadline
 from rackstream.errors import reason_of
 from rackstream.http_client import ConnectionPool, NotConnected, Origin
@@ -48,20 +49,20 @@ class FastTransport(httpx.AsyncBaseTransport):
             self._pools[url.netloc] = ConnectionPool(origin, _KEEP_ALIVE_SECONDS)
         pool = self._pools[url.netloc]
         path = url.raw_path.decode()
-        parts = []
         headers = [
             header for header in request.headers.raw if header[0].lower() != b"content-length"
         ]
         try:
             with await pool.request(request.method, path, headers, body) as answer:
-                while not answer.is_read:
-                    parts.append(await answer.read())
+                content = await answer.read_all(BULK_MAX_BYTES)
         except NotConnected as error:
             raise httpx.ConnectError(reason_of(error), request=request) from error
         except OSError as error:
             raise httpx.ReadError(reason_of(error), request=request) from error
-        content = httpx.ByteStream(b"".join(parts))
-        return httpx.Response(answer.status, headers=answer.headers, stream=content)
+        decoded_headers = [header for header in answer.headers if header[0] != b"content-encoding"]
+        return httpx.Response(
+            answer.status, headers=decoded_headers, stream=httpx.ByteStream(content)
+        )
 
     async def aclose(self) -> None:
         for pool in self._pools.values():

@@ -39,6 +39,7 @@ from rackstream.domain.signing.codec import parse_digest
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.errors import Unavailable, reason_of
 from rackstream.kit.processes import ProcessFailure
+from rackstream.limited_http import AsyncLimitedClient
 from rackstream.ngram.corpus import load_corpus
 from rackstream.recordings.request_trace import LlmRequest
 
@@ -116,9 +117,9 @@ class InferenceCustomers:
         self._exact = ExactAuth(dev_accounts.PAYER_BY_REQUEST.signer, self.chain.now)
         self._buying = [
             *map(self._voucher_client, dev_accounts.DEPOSITORS, self._sessions),
-            httpx.AsyncClient(auth=self._exact, base_url=self.url, transport=FastTransport()),
+            AsyncLimitedClient(auth=self._exact, base_url=self.url, transport=FastTransport()),
         ]
-        self._reading = httpx.AsyncClient(base_url=self.url, transport=FastTransport())
+        self._reading = AsyncLimitedClient(base_url=self.url, transport=FastTransport())
         self._completions = httpx.URL(f"{self.url}/v1/completions")
         self._turns = [asyncio.Semaphore(_AT_ONCE) for _ in dev_accounts.CUSTOMERS]
         self._asked = 0
@@ -134,7 +135,7 @@ class InferenceCustomers:
             step_usd6=_STEP_USD6,
         )
         transport = AsyncPayingTransport(self.url, channel, FastTransport())
-        return httpx.AsyncClient(transport=transport, base_url=self.url)
+        return AsyncLimitedClient(transport=transport, base_url=self.url)
 
     @cached_property
     def _source(self) -> PromptSource:

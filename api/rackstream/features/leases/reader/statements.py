@@ -26,11 +26,11 @@ from rackstream.errors import (
     Incoherent,
     NoStatement,
     NotAuthorised,
-    Oversized,
     RackstreamError,
     Unavailable,
     reason_of,
 )
+from rackstream.limited_http import at_most
 from rackstream.redaction import host_of
 from rackstream.types import Address, Epoch, Signature
 
@@ -128,15 +128,14 @@ class StatementCollector:
         return f"{missing:,} GPU-seconds missing in {until_epoch - from_epoch} h"
 
     async def _get(self, url: str, until_epoch: Epoch) -> object:
-        body = b""
-        async with (
-            asyncio.timeout(TIMEOUT_SECONDS),
-            self._http.stream("GET", url, params={"until": until_epoch}, timeout=None) as response,
-        ):
-            async for chunk in response.aiter_bytes():
-                body += chunk
-                if len(body) > _MAX_ANSWER_BYTES:
-                    raise Oversized("bytes", len(body), _MAX_ANSWER_BYTES)
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            response = await self._http.get(
+                url,
+                params={"until": until_epoch},
+                timeout=None,
+                extensions=at_most(_MAX_ANSWER_BYTES),
+            )
+        body = response.content
         if response.is_success:
             return parse_json(body, "answer")
         problem = parse_json(body, "answer") if body.startswith(b"{") else None

@@ -101,10 +101,14 @@ def _ask(
     """Send a request to the admission service, and print the applications that it returns."""
     import httpx
 
+    from rackstream.body_limit import BULK_MAX_BYTES
+    from rackstream.limited_http import LimitedClient
+
     url = f"{service.rstrip('/')}/v1/applications{path}"
     headers = {b"Authorization": b"Bearer " + b"".join(token_file.read_bytes().split())}
     try:
-        answer = httpx.request(method, url, json=body, headers=headers, timeout=60)
+        with LimitedClient(max_bytes=BULK_MAX_BYTES, timeout=60) as http:
+            answer = http.request(method, url, json=body, headers=headers)
         content = answer.json()
     except (httpx.HTTPError, httpx.InvalidURL, ValueError):
         raise click.ClickException(f"no admission service answers at {service}") from None

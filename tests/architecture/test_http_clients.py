@@ -1,0 +1,32 @@
+"""Every HTTP response is read with a size limit."""
+
+from __future__ import annotations
+
+import re
+
+from tests.architecture.tree import files, short
+
+UNLIMITED = re.compile(
+    r"\bhttpx\.(Async)?Client\(|^class .*\(httpx\.(Async)?Client\)|\bor httpx\)"
+    r"|\b(httpx|requests)\.(get|head|post|put|patch|delete|request|stream|Session)\("
+    r"|^ *from (httpx|requests) import|\bClientSession\(|\burlopen\(|\.getresponse\(\)\.read\(\)"
+    r"|\bawait (response|answer|self\._response)\.read\(\)",
+    re.MULTILINE,
+)
+
+EXCEPTIONS = {
+    "limited_http.py": "defines the limited clients",
+    "client/transport.py": "its docstring shows a user's own client",
+    "dev/localnet/anvil.py": "reads the state of its own child process",
+    "gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",
+    "kit/processes.py": "reads only a status",
+}
+
+
+def test_responses__in_the_package__are_read_by_a_limited_client():
+    unlimited = {
+        short(path).removeprefix("api/rackstream/")
+        for path in files("api/rackstream", ".py")
+        if UNLIMITED.search(path.read_text())
+    }
+    assert unlimited == EXCEPTIONS.keys(), "use `limited_http`, or `Response.read_all`"
