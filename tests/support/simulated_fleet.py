@@ -23,7 +23,7 @@ from rackstream.gateway.inference.router import Router
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import Upstream, Upstreams
 from rackstream.gateway.metrics import Metrics
-from rackstream.http_client import NotConnected, ServerDisconnected
+from rackstream.http_client import NotConnected, Response, ServerDisconnected
 from rackstream.types import ClusterId
 from tests.support.clock import ManualClock
 from tests.unit.gateway.test_fleet import FIRST, OPERATOR, fleet, served_model
@@ -162,6 +162,8 @@ class _Response(AbstractContextManager["_Response"]):
 
     def header(self, _: bytes) -> None:
         return None
+
+    read_all = Response.read_all
 
     async def read(self) -> bytes:
         if self.is_stream:

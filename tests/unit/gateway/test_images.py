@@ -223,3 +223,21 @@ async def test_serve__server_cannot_read_an_image__is_a_note_unless_current(endp
         with pytest.raises(InvalidInput, match=r"image/webp.*PNG or JPEG"):
             await gateway.serve(parsed(endpoint, readable + history), payment)
         assert (payment.charges, payment.held_usd6) == ([], 0)
+
+
+@simulated
+async def test_serve__a_note_makes_room_in_the_context__the_paid_limit_applies_again():
+    def refusal(asked):
+        if "image/webp" not in str(asked):
+            return None
+        if asked.get("max_tokens", 0) > 1:
+            return 400, "exceeds the model's maximum context length"
+        return 400, "Failed to load image"
+
+    server = Server(refusal=refusal)
+    gateway = await vision_gateway(server)
+    webp = image_part(CHAT, encoded(Image.new("RGB", (64, 64)), "WEBP"))
+    history, *_ = earlier(CHAT, webp)
+
+    assert b"word" in await gateway.ask(messages=history, max_tokens=20)
+    assert server.asked[-1].get("max_tokens") == 20

@@ -408,24 +408,26 @@ class PaidInference:
     async def _post_adapting(
         self, request: InferenceRequest, served: ServedModel, *, limit: int | None, salt: str | None
     ) -> tuple[UpstreamResponse, bytes]:
-        """Like `_post`, but if the server rejects a part that can go, try again without it."""
+        """Like `_post`, but retry without the salt, limit or images that the server rejects."""
+        paid_limit = limit
+        # The size of images is only estimated, so the limit may not fit beside them.
+        can_drop_limit = request.has_images and self._enforced_context(served) is not None
         while True:
             try:
                 return await self._post(request, served, limit=limit, salt=salt)
             except UpstreamAnswered as error:
-                is_too_long = error.reason == CONTEXT_EXCEEDED
                 if salt is not None and CACHE_SALT in error.message:
                     # Most servers without salts ignore the field, but some refuse it.
                     salt = None
-                elif (
-                    is_too_long and limit and request.has_images and self._enforced_context(served)
-                ):
+                elif error.reason == CONTEXT_EXCEEDED and limit and can_drop_limit:
                     # The context ends before the paid limit, so the answer needs no other.
                     limit = None
                 elif blames_image(error.reason, error.message):
                     attachments = request.attachments
                     if not await self.image_check.leave_out_unreadable(served, attachments, salt):
                         raise
+                    # The prompt is shorter now, so the context may end after the paid limit.
+                    limit = paid_limit
                 else:
                     raise
 

@@ -453,7 +453,7 @@ class Upstreams:
             cause = error.__cause__
             is_lost = isinstance(cause, TimeoutError) or getattr(cause, "errno", 0) in _UNREACHABLE
             return Reply.SILENT if is_lost else Reply.REFUSED
-        except (ConnectionError, UpstreamUnavailable):
+        except ConnectionError:
             return Reply.REFUSED
         if question is not None and status in _NOT_STARTED:
             return Reply.BUSY

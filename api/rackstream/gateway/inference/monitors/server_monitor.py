@@ -155,11 +155,19 @@ class ServerMonitor:
             return ServerState.UP
         if reply is Reply.BUSY and not is_overdue:
             return ServerState.UP
-        if not (progress.has_live_counters or self._should_answer_at_once(served)):
-            watch.excused_at = _now()
-        if _now() > max(watch.up_at, watch.excused_at, server.active_at) + self.first_byte_seconds:
-            server.interrupt(only_movable=True)
+        self._move_stuck_requests(served, watch)
         return ServerState.STALLED
+
+    def _move_stuck_requests(self, served: ServedModel, watch: _Watch) -> None:
+        """Move a stalled server's requests after the first-byte limit, unless long answers could
+        explain its silence."""
+        server = served.upstream
+        is_hang_certain = watch.progress.has_live_counters or self._should_answer_at_once(served)
+        if not is_hang_certain:
+            watch.excused_at = _now()
+        stuck_since = max(watch.up_at, watch.excused_at, server.active_at)
+        if _now() > stuck_since + self.first_byte_seconds:
+            server.interrupt(only_movable=True)
 
     def _should_answer_at_once(self, served: ServedModel) -> bool:
         server = served.upstream
