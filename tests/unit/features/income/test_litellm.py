@@ -114,3 +114,16 @@ def test_read_statement__a_file_of_litellm__advises_sales(tmp_path, text):
     (tmp_path / "file").write_text(text)
     with pytest.raises(InvalidInput, match="add --sales"):
         read_statement(tmp_path / "file", TODAY)
+
+
+@pytest.mark.parametrize("ids", [("", ""), ("r1", ""), ("", "r1")])
+def test_read_sales__logs_share_a_day_and_a_row_has_no_id__is_refused(tmp_path, ids):
+    paths = [tmp_path / "first.csv", tmp_path / "second.csv"]
+    for path, request_id in zip(paths, ids, strict=True):
+        rows = [f"{name},5,1,1,2026-01-01 12:00:00,llama,success\n" for name in ("r0", request_id)]
+        path.write_text(LOG + "".join(rows))
+        (line,), _ = read_sales([path], TODAY)
+        assert line.usd6 == 10_000_000
+
+    with pytest.raises(InvalidInput, match="may list the same requests"):
+        read_sales(paths, TODAY)

@@ -34,3 +34,17 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
     assert (due, found.left_out.total()) == (usd6, 90 - usd6)
     assert line.note.input_tokens == 10 * (10 + usd6)
     assert bool(found.warnings) == (usd6 < 90)
+
+
+@pytest.mark.parametrize(
+    ("days", "is_separate", "warns"),
+    [(range(50, 400), False, True), (range(50, 400), True, False), (range(101, 400), False, False)],
+)
+def test_find_due__sales_during_a_prepayment__are_due_with_a_warning(days, is_separate, warns):
+    payments = {line_id("YEAR-1"): Paid(36_500, days, is_prepayment=True)}
+    summary = Summary("", unfiltered_sales={LLAMA.id: 100})
+
+    found = find_due([LLAMA], summary, payments, is_separate_income=is_separate)
+
+    assert found.due == {LLAMA: 100}
+    assert any("prepayment" in warning for warning in found.warnings) == warns

@@ -86,8 +86,9 @@ async def read_payments(
         key = payment_id(prepayment.ref)
         paid = payments.setdefault(key, Paid())
         paid.usd6 += prepayment.amount_usd6
+        paid.is_prepayment = True
         paid.on_day = paid.on_day or prepayment.deposited_at // SECONDS_A_DAY
-        # A statement seldom has a prepayment's exact days. They serve only to find a twin.
+        # A statement seldom has a prepayment's exact days. They serve only to find overlaps.
         if key not in listed:
             paid.days = paid.days or prepayment.days
     return payments

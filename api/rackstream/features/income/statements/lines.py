@@ -74,7 +74,8 @@ class Paid:
         days: The period that the first payment covers, if known.
         on_day: The day on which the last payment was made; None if it was not looked up.
         top_ups_usd6: The part of the total that followed the first payment.
-        periods: The periods of all the payments.
+        periods: The periods of all the payments, except prepayments.
+        is_prepayment: Whether the total includes a prepayment.
     """
 
     usd6: int = 0
@@ -82,6 +83,7 @@ class Paid:
     on_day: int | None = None
     top_ups_usd6: int = 0
     periods: set[range] = field(default_factory=set)
+    is_prepayment: bool = False
 
     @property
     def first_usd6(self) -> int:

@@ -177,8 +177,8 @@ class SpendFile:
             )
 
     def _read_export(self) -> list[Spend]:
-        """Read all rows, and find out what they are split by. Every export has the same header, so
-        only the columns that have values count."""
+        """Read all rows, and set `has_models`, `entity` and `breakdown`. Every export has the same
+        header, so only the columns that have values show how its rows are split."""
         rows = self._rows
         table = []
         for row, texts in rows:
@@ -202,10 +202,7 @@ class SpendFile:
                 identity=(owner, cells.model, cells.group) if ids else None,
                 is_chosen=self._is_chosen(fields),
             )
-            usage = (owner, cells.amount, cells.requests, cells.total)
-            twin = models_by_usage.setdefault(usage, cells.model)
-            if twin != cells.model and cells.total and spend.dollars:
-                raise _repeated_total(twin, spend)
+            _require_own_total(spend, owner, models_by_usage)
             spends.append(spend)
         self.has_models = any(spend.cells.model or spend.cells.group for spend in spends)
         self.entity = self._entity_of(spends)
@@ -248,13 +245,18 @@ class SpendFile:
         return count
 
 
-def _repeated_total(twin: str, spend: Spend) -> TableRefused:
-    return TableRefused(
-        f"{shown(twin)} and {shown(spend.cells.model)} have the same spend and tokens. Some"
-        " versions of LiteLLM repeat a team's total for every model: use the request log, or the"
-        " export without models",
-        row=spend.row,
-    )
+def _require_own_total(spend: Spend, owner: Hashable, models_by_usage: dict[Hashable, str]) -> None:
+    """Remember a row's numbers. Refuse it if another model of its owner and day has the same."""
+    cells = spend.cells
+    usage = (owner, cells.amount, cells.requests, cells.total)
+    twin = models_by_usage.setdefault(usage, cells.model)
+    if twin != cells.model and cells.total and spend.dollars:
+        raise TableRefused(
+            f"{shown(twin)} and {shown(cells.model)} have the same spend and tokens. Some versions"
+            " of LiteLLM repeat a team's total for every model: use the request log, or the export"
+            " without models",
+            row=spend.row,
+        )
 
 
 def _by_column(names: Sequence[str], conditions: Sequence[Condition]) -> dict[int, list[Condition]]:

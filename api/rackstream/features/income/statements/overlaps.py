@@ -18,6 +18,8 @@ class Overlaps:
         self._requests: set[Hashable] = set()
         self._totals: dict[Hashable, Spend] = {}
         self._first_of_day: dict[int, tuple[SpendFile, Spend]] = {}
+        self._shared_days: set[int] = set()
+        self._days_without_ids: set[int] = set()
 
     def is_repeat(self, file: SpendFile, spend: Spend) -> bool:
         """Whether an earlier row lists the same requests. Raises TableRefused if they disagree."""
@@ -40,6 +42,11 @@ class Overlaps:
     def require_distinct(self, file: SpendFile, spend: Spend) -> None:
         """Raise TableRefused if a row to pay may share requests with another row of its day."""
         first_file, first = self._first_of_day.setdefault(spend.day, (file, spend))
+        self._require_comparable(file, first_file, spend)
+        _require_one_breakdown(file, first, spend)
+
+    def _require_comparable(self, file: SpendFile, first_file: SpendFile, spend: Spend) -> None:
+        """Files can share a day only if `is_repeat` would find every row that both list."""
         is_alike = file.breakdown is not None and file.breakdown == first_file.breakdown
         if file is not first_file and not is_alike:
             raise TableRefused(
@@ -48,20 +55,34 @@ class Overlaps:
                 " exports of one type whose names say so, such as team-usage-….csv",
                 row=spend.row,
             )
-        if file.entity == "tag" and spend.cells.entity != first.cells.entity:
-            one_tag = Condition(file.columns["entity"], first.cells.entity, keeps=True)
+        if file is not first_file:
+            self._shared_days.add(spend.day)
+        if spend.identity is None:
+            self._days_without_ids.add(spend.day)
+        if spend.day in self._shared_days and spend.day in self._days_without_ids:
             raise TableRefused(
-                "an export by tag counts a request once for each of its tags, such as"
-                f" {shown(first.cells.entity)} and {shown(spend.cells.entity)}. Use the request"
-                f" log or the export by team, or choose one tag, as in {one_tag}",
+                f"{shown(first_file.name)} also has {describe_day(spend.day)}, and may list the"
+                " same requests: a row of that day has no request_id. Export the day as one file",
                 row=spend.row,
             )
-        if file.columns.get("entity") == "entity_id" and _split_of(spend) != _split_of(first):
-            raise TableRefused(
-                f"row {first.row} is from another type of export for the same day, so both count"
-                " the same requests: import only one export",
-                row=spend.row,
-            )
+
+
+def _require_one_breakdown(file: SpendFile, first: Spend, spend: Spend) -> None:
+    """Refuse two rows of a day that count the same requests under different tags or splits."""
+    if file.entity == "tag" and spend.cells.entity != first.cells.entity:
+        one_tag = Condition(file.columns["entity"], first.cells.entity, keeps=True)
+        raise TableRefused(
+            "an export by tag counts a request once for each of its tags, such as"
+            f" {shown(first.cells.entity)} and {shown(spend.cells.entity)}. Use the request"
+            f" log or the export by team, or choose one tag, as in {one_tag}",
+            row=spend.row,
+        )
+    if file.columns.get("entity") == "entity_id" and _split_of(spend) != _split_of(first):
+        raise TableRefused(
+            f"row {first.row} is from another type of export for the same day, so both count"
+            " the same requests: import only one export",
+            row=spend.row,
+        )
 
 
 def _split_of(spend: Spend) -> tuple[bool, bool]:

@@ -53,6 +53,7 @@ def find_due(
         found.warnings.append(_other_way_warning(other_way))
     if sales and not is_separate_income:
         _limit_to_totals(found, _day_totals(lines, payments, sales), _by_day(payments.values()))
+        _warn_of_prepaid_days(found)
     if found.shares_days and summary.overlap_warning:
         found.warnings.append(summary.overlap_warning)
     by_others = _by_day(found.unlisted.values())
@@ -64,11 +65,15 @@ def find_due(
 def _paid_another_way(
     lines: Sequence[Line], payments: Mapping[bytes, Paid], sales: Mapping[bytes, int]
 ) -> set[Line]:
-    """Select the unpaid lines whose days were paid another way. If a file of sales shows less than
-    was paid under a name, it may list the rest under other names."""
+    """Select unpaid lines whose days were paid another way. `sales` is empty for a statement."""
     days: set[int] = set()
     for key, paid in payments.items():
-        is_another_way = sales.get(key, 0) < paid.usd6 if sales else is_sales_line(key)
+        if not sales:
+            is_another_way = is_sales_line(key)
+        else:
+            # If $40 was paid for "llama" and the file shows $10, $30 may be under other names.
+            listed_usd6 = sales.get(key, 0)
+            is_another_way = listed_usd6 < paid.usd6
         if is_another_way:
             days.update(*paid.periods)
     return {line for line in lines if line.id not in payments and not days.isdisjoint(line.days)}
@@ -81,6 +86,20 @@ def _other_way_warning(lines: Collection[Line]) -> str:
         " another way: with or without --sales, or from a file with other models or requests. If"
         " this is different money, add --separate-income."
     )
+
+
+def _warn_of_prepaid_days(found: Comparison) -> None:
+    """A log also lists the requests of customers who have prepaid. Only the operator knows who they
+    are, so these sales stay due."""
+    periods = [paid.days for paid in found.unlisted.values() if paid.days and paid.is_prepayment]
+    due_days = {line.days.start for line in found.due}
+    prepaid_days = [day for day in due_days if any(day in period for period in periods)]
+    if prepaid_days:
+        found.warnings.append(
+            f"A prepayment covers {counted(len(prepaid_days), 'day')} of these sales. If the file"
+            " lists that customer's requests, they would be paid twice: leave them out with"
+            " --where."
+        )
 
 
 def _by_day(payments: Iterable[Paid]) -> Counter[int]:
@@ -106,7 +125,8 @@ def _day_totals(
     for key, unfiltered_usd6 in sales.items():
         paid = payments.get(key)
         if paid and paid.days:
-            totals[paid.days.start] += max(min(paid.usd6, unfiltered_usd6) - kept.get(key, 0), 0)
+            paid_and_listed_usd6 = min(paid.usd6, unfiltered_usd6)
+            totals[paid.days.start] += max(paid_and_listed_usd6 - kept.get(key, 0), 0)
     return totals
 
 
@@ -137,6 +157,6 @@ def _limit_to_totals(found: Comparison, totals: Counter[int], paid: Counter[int]
 
 
 def _lowered(line: Line, by_usd6: int) -> Line:
-    """Lower a line, and in proportion its tokens. The others were published under another name."""
+    """Lower a line and its tokens in proportion. An earlier payment has published the rest."""
     usd6 = line.usd6 - by_usd6
     return replace(line, usd6=usd6, note=line.note and line.note.scaled_down(usd6, line.usd6))
