@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from functools import cache
 from pathlib import Path
 
 from tests.architecture.tree import ROOT, SERVICES, files, python_imports, python_tree, short
@@ -205,6 +206,7 @@ def _room(name: str) -> str:
     return next((one for one in ("/".join(parts[:2]), parts[0]) if one in MAY_IMPORT), name)
 
 
+@cache
 def _imports(path: Path) -> set[str]:
     """Modules of this package that a file imports, as `_name` writes them."""
     found = set()
@@ -256,6 +258,19 @@ def test_core__as_the_map_lists_it__imports_nothing_outside_the_core():
         if module.split("/")[0] not in core
     ]
     assert not wrong
+
+
+def test_core_services__through_any_module__do_not_load_the_features_messages():
+    """`chain/explain` imports the features by name, which the test above cannot see."""
+    imports = {
+        _name(path).removesuffix("/__init__"): _imports(path)
+        for path in files("api/rackstream", ".py")
+    }
+    reached = {name for name in imports if _room(name) in ("oracle", "agent", "gateway")}
+    while further := {module for name in reached for module in imports[name]} - reached:
+        reached |= further
+    assert "chain/node" in reached
+    assert "chain/explain" not in reached
 
 
 def test_imports__between_features__only_of_earlier_ones():
