@@ -86,7 +86,7 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
 
     assert terminal.run("deploy").count(" deployed\n") == 21
     written = record.read_text()
-    assert terminal.walk("deploy")[0].count(" as recorded\n") == 20
+    assert terminal.walk("deploy")[0].count(" as recorded\n") == 21
     assert record.read_text() == written
     registered, admitted, issued = terminal.walk(
         f"register_cluster --file {cluster}",
