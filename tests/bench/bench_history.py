@@ -57,11 +57,14 @@ def test_history__two_years__costs_little_more_than_three_months():
             ["", "3 months", "24 months"],
             [[name, f"{young[name]:,}", f"{old[name]:,}"] for name in COMMANDS],
         ),
+        Aim("at most twice the reports", growth <= 2, f"{growth:.2f}"),
+    )
+    publish(
+        "history-pages",
         Table(
             "A warm page at 24 months, ms",
             ["", "30 days", "all time"],
             [[name, f"{month:.0f}", f"{whole:.0f}"] for name, (month, whole) in pages.items()],
         ),
-        Aim("at most twice the reports", growth <= 2, f"{growth:.2f}"),
         Aim("all time takes at most twice as long", slowdown <= 2, f"{slowdown:.2f}"),
     )

@@ -76,7 +76,7 @@ async def test_cluster__split_of_income__is_the_same_everywhere(place, site):
 
 async def test_yield__older_than_30_days__counts_only_these(place, site):
     rest = (await site.get("/v1/clusters/1/yield")).json()
-    *_, last = place.scenario.system.waterfall.IncomeDistributed.range(chain.blocks.height + 1)
+    *_, last = place.scenario.system.waterfall.IncomeDistributed.range(0, chain.blocks.height + 1)
 
     measured = rest["measured"]
     assert shape_of(measured) == shape_of(EXAMPLES["/v1/clusters/{id}/yield"]["measured"])
@@ -100,7 +100,7 @@ async def test_yield__no_index__has_the_same_period(place):
         measured = (await site.get("/v1/clusters/1/yield")).json()["measured"]
 
     assert (measured["until"] - measured["since"]) // DAY == 30
-    *_, last = place.scenario.system.waterfall.IncomeDistributed.range(chain.blocks.height + 1)
+    *_, last = place.scenario.system.waterfall.IncomeDistributed.range(0, chain.blocks.height + 1)
     assert int(measured["incomeUsd6"]) == last.holdersUsd6
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.domain.revenue.rate_of_return import MIN_DAYS
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.portfolios.account import AccountReading
@@ -42,7 +43,11 @@ async def read_annual_return(
         return AnnualReturn(None, None, "no purchase on chain")
     if reading.block.time - since < MIN_DAYS * SECONDS_A_DAY:
         return AnnualReturn(None, since, f"shown after {MIN_DAYS} days")
-    investments = await returns.of_account(reading, account, positions)
+    try:
+        investments = await returns.of_account(reading, account, positions)
+    except MissingEvents:
+        # The rest of the portfolio, and its warnings, must still be shown.
+        return AnnualReturn(None, since, "the node omits events")
     priced = [found for found in investments if found.is_priced and found.ledger.flows]
     if not priced:
         return AnnualReturn(None, since, "transfers have no price")
