@@ -108,7 +108,9 @@ async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(
     await page.click("#lend >> text=Max")
     await expect(page.locator("#lent")).to_have_value("500")
     await page.click("#lend .button")
-    await expect(page.locator("#lend")).to_contain_text("No loan of this cluster takes money now.")
+    await expect(page.locator("#lend")).to_contain_text(
+        "This cluster has no loan open for funding."
+    )
     await expect(page.locator("#lend .note")).to_contain_text("You lent $500.00.")
     assert borrowing.facility.balanceOf(holder) > 0
     assert borrowing.scenario.system.stablecoin.balanceOf(holder) == 100 * USD

@@ -219,7 +219,7 @@ async def test_since__block_is_not_final__is_in_the_reading(market, holder, monk
     ("max_gpus", "answer", "words"),
     [
         (1_024, {"points": [{"gpus": [GPU_TIME]}]}, "Metrics by GPU"),
-        (1_024, {}, "No reporter has sent the metrics of single GPUs yet"),
+        (1_024, {}, "No reporter has sent the per-GPU metrics yet"),
         (7, {}, "drawn for clusters of up to 7 GPUs. The figures on this page cover all 8."),
     ],
 )

@@ -52,7 +52,7 @@ async def server(place: Marketplace) -> AsyncIterator[httpx.AsyncClient]:
 
 
 def _offer(place: Marketplace, rate_bps: int = 1_100) -> tuple[Any, ...]:
-    """Mira offers $20,000 at $15 a share, with seven days' notice."""
+    """Mira offers $20,000 at $15 per share, with seven days' notice."""
     terms = 20_000 * USD, 0, 15 * USD, rate_bps, 7, int(chain.pending_timestamp) + DAY, 0
     offer = (place.mira.address, ZERO_ADDRESS, 1, *terms)
     place.coin.approve(loans_of(place), 2**200, sender=place.mira)

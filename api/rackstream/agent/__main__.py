@@ -87,7 +87,7 @@ def main() -> int:
     gpu_manifest.add_arguments(
         commands.add_parser("manifest", help="write the list of a cluster's GPUs and exit")
     )
-    commands.add_parser("check", help="find what would keep the agent's samples from counting")
+    commands.add_parser("check", help="check for problems that would invalidate the samples")
     arguments = parser.parse_args()
     if arguments.command == "manifest":
         return _write_manifest(arguments)

@@ -15,30 +15,37 @@ from rackstream.kit.cli.options import InputFile, json_option
 @click.argument("file", type=InputFile())
 @click.option("--prometheus", metavar="URL", help="A Prometheus with the GPUs' metrics.")
 @click.option("--days", type=int, help="How many days to read from it. Default: 30.")
-@click.option("--until", metavar="DATE", help="The end of these days, in UTC. Default: now.")
-@click.option("--selector", default="", metavar="LABELS", help="""Chooses GPUs: 'cluster="a"'.""")
+@click.option("--until", metavar="DATE", help="The end of the period, in UTC. Default: now.")
+@click.option(
+    "--selector",
+    default="",
+    metavar="LABELS",
+    help="""Labels that select the GPUs: 'cluster="a"'.""",
+)
 @click.option("--token-file", type=InputFile(), help="A file with a bearer token for Prometheus.")
 @click.option("--tenant", metavar="ID", help="For Mimir or Cortex: the header X-Scope-OrgID.")
 @click.option("--trace", type=InputFile(), help="Instead of Prometheus: saved telemetry.")
 @click.option("--trace-layout", default="", metavar="KEY=VALUE,…", help="See docs/files.md.")
 @click.option(
-    "--rent", metavar="DOLLARS", help="For a busy GPU-hour. Default: the file's forecast."
+    "--rent", metavar="DOLLARS", help="Rent per busy GPU-hour. Default: the file's forecast."
 )
 @click.option(
     "--input-price",
     metavar="DOLLARS",
-    help="Instead: for a million input tokens of vLLM or SGLang.",
+    help="Price per million input tokens (vLLM or SGLang); replaces --rent.",
 )
-@click.option("--output-price", metavar="DOLLARS", help="And for a million output tokens.")
+@click.option("--output-price", metavar="DOLLARS", help="Price per million output tokens.")
 @click.option(
-    "--vllm-selector", metavar="LABELS", help="Chooses their counters. Default: --selector."
+    "--vllm-selector",
+    metavar="LABELS",
+    help="Labels that select the token counters. Default: --selector.",
 )
 @click.option(
     "--picture",
     type=InputFile(),
     default="backtest.png",
     show_default=True,
-    help="Where to draw: .png, .svg or .pdf.",
+    help="The chart's file: .png, .svg or .pdf.",
 )
 @json_option
 def cli(file: Path, token_file: Path | None, picture: Path, is_json: bool, **options: Any) -> None:

@@ -21,13 +21,15 @@ if TYPE_CHECKING:
 @dev.reads("simulate")
 @cluster_argument
 @click.option("--days", type=int, help="Default: 30.")
-@click.option("--uptime", default="100%", show_default=True, help="Of all GPU time.")
-@click.option("--utilisation", default="70%", show_default=True, help="Of all GPU time.")
-@click.option("--watts", help="One GPU's mean power. Default: by the utilisation.")
-@click.option("--rent", metavar="DOLLARS", help="What a busy GPU-hour brings.")
+@click.option("--uptime", default="100%", show_default=True, help="Share of GPU time in service.")
+@click.option("--utilisation", default="70%", show_default=True, help="Share of GPU time in use.")
+@click.option("--watts", help="One GPU's mean power. Default: estimated from utilisation.")
+@click.option("--rent", metavar="DOLLARS", help="Rent per busy GPU-hour.")
 @token_options
 @click.option("--model", help="The name under which `cluster sales` shows the tokens.")
-@click.option("--plot", type=InputFile(), help="Draw the days into this .png, .svg or .pdf file.")
+@click.option(
+    "--plot", type=InputFile(), help="Save a daily chart to this .png, .svg or .pdf file."
+)
 async def simulate(
     run: Run, /, cluster_id: int, days: int | None, plot: Path | None, **daily: str | None
 ) -> None:

@@ -30,7 +30,7 @@ profile = Noun("profile", "Choose the chain, deployment record and account that 
     help="The folder of the deployment record, or the https URL at which it is published.",
 )
 @click.option("--platform", metavar="URL", help="The platform's address, instead of --deployments.")
-@click.option("--yes", "-y", is_flag=True, help="Join that platform without a question.")
+@click.option("--yes", "-y", is_flag=True, help="Join the platform without confirmation.")
 @click.option("--account", metavar="ALIAS", help="The account that signs by default.")
 @click.option("--apply-url", metavar="URL", help="The platform's page for applying for admission.")
 def add(

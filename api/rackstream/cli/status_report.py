@@ -187,7 +187,7 @@ def _cluster_tables(rows: list[ClusterRow]) -> tuple[Table, Table]:
     clusters = table_of("Clusters", "id", "status", "share")
     numbers(clusters, "issued", "availability", UTILISATION_COLUMN, "last reading")
     income = table_of("Income of the clusters", "id")
-    numbers(income, "received", "escrowed", "holders", "holders a day")
+    numbers(income, "received", "escrowed", "holders", "holders per day")
     for row in rows:
         clusters.add_row(
             str(row.cluster_id),

@@ -115,7 +115,7 @@ def _parser() -> argparse.ArgumentParser:
     monthly.add_argument("--month", required=True, metavar="YYYY-MM", help="in UTC")
     own = commands.add_parser("receipts", help="list the receipts, newest first")
     own.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
-    own.add_argument("--limit", type=int, default=20, help="most to list")
+    own.add_argument("--limit", type=int, default=20, help="maximum number of receipts")
     return parser
 
 

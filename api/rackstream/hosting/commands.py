@@ -34,7 +34,7 @@ _file_option: Final = click.option(
     default="rackstream.toml",
     show_default=True,
     callback=_with_environment,
-    help="The set-up. Keys and data are in its folder.",
+    help="The configuration file. Keys and data are in its folder.",
 )
 
 
@@ -78,7 +78,7 @@ _file_option: Final = click.option(
     multiple=True,
     help="A running server with OpenAI's API, whose models to sell. Repeatable.",
 )
-@click.option("--api-key-file", type=InputFile(), help="The key that the model servers want.")
+@click.option("--api-key-file", type=InputFile(), help="A file with the model servers' API key.")
 @click.option(
     "--input-price",
     type=SixDecimals(),
@@ -94,9 +94,13 @@ _file_option: Final = click.option(
     help="Dollars per million output tokens.",
 )
 @click.option("--name", help="The name of the cluster's share. Default: the folder's.")
-@click.option("--gpu", metavar="MODEL", help="Such as H100. Default: what the driver reports.")
+@click.option(
+    "--gpu", metavar="MODEL", help="The GPU model, such as H100. Default: what the driver reports."
+)
 @click.option("--prometheus", metavar="URL", help="Measure a whole fleet through its Prometheus.")
-@click.option("--selector", metavar="LABELS", help="""Chooses the GPUs there: 'cluster="a"'.""")
+@click.option(
+    "--selector", metavar="LABELS", help="""Labels that select the GPUs: 'cluster="a"'."""
+)
 @click.option("--token-file", type=InputFile(), help="A file with a bearer token for Prometheus.")
 @click.option("--dcgm-url", metavar="URL", help="Measure through NVIDIA's dcgm-exporters.")
 @click.option("--amd-url", metavar="URL", help="Measure through AMD's Device Metrics Exporters.")

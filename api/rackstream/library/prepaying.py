@@ -81,7 +81,7 @@ class PrepayingVerbs:
 
     @keywords()
     def refund_prepayments(self, cluster_id: ClusterName) -> Order:
-        """Refund the unearned rest of your prepayments to a cluster that was sold or retired."""
+        """Refund the unearned part of your prepayments to a cluster that was sold or retired."""
         return self._runner.order(commands.refund_prepayments, self._runner.cluster_id(cluster_id))
 
     def add_prepayments(self) -> Order:

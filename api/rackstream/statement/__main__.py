@@ -35,7 +35,7 @@ def main() -> int:
     parser.add_argument("--from", dest="first", metavar="DATE", help="first day, instead of --year")
     parser.add_argument("--to", dest="last", metavar="DATE", help="last day, such as 2028-04-05")
     parser.add_argument("--zone", default="UTC", help="time zone of its days, e.g. Europe/Berlin")
-    parser.add_argument("--format", choices=KINDS, help="default: xlsx, or as --out ends")
+    parser.add_argument("--format", choices=KINDS, help="default: xlsx, or the extension of --out")
     parser.add_argument(
         "--out", type=Path, help="file to write (default: in this folder; JSON: standard output)"
     )

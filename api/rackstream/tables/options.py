@@ -27,5 +27,5 @@ def layout_option(example: str, name: str = "--layout") -> Callable[[_Command], 
         multiple=True,
         callback=parse,
         metavar="KEY=VALUE,…",
-        help=f"How to read the file, where it does not say: {example}. See docs/files.md.",
+        help=f"The file's layout, if it cannot be detected: {example}. See docs/files.md.",
     )

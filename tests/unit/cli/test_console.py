@@ -128,8 +128,8 @@ def test_cluster__live_one__shows_specification_and_income(shown, market):
     text = shown("cluster", 1)
 
     facts = {row[0]: row[1] for row in _rows(text)}
-    assert facts["power"] == "at most 700 W a GPU, PUE 1.3000"
-    assert facts["energy"] == "$0.0929 a kWh"
+    assert facts["power"] == "at most 700 W per GPU, PUE 1.3000"
+    assert facts["energy"] == "$0.0929 per kWh"
     assert facts["price paid"] == "$300,000.00"
     assert facts["shares"] == "400 issued of 1,000,000 authorised"
     assert facts["share contract"] == market.share
@@ -153,7 +153,7 @@ def test_verb__unknown_cluster__is_said(shown, verb):
 def test_portfolio__holder__sees_shares_income_and_rate(shown, market, holder):
     _stream_for(DAY // 4)
 
-    (row,) = _rows(shown("portfolio", holder).split("Cost, worth and gain")[0])
+    (row,) = _rows(shown("portfolio", holder).split("Cost, value and gain")[0])
 
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
     earned, claimed, claimable, a_day = (Decimal(cell[1:]) for cell in row[4:])

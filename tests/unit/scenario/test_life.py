@@ -159,7 +159,7 @@ def test_run__a_utilisation__lowers_rent_and_energy(live):
     text = EXAMPLE.replace("utilisationPercent = 100", "utilisationPercent = 75")
     month = live(parse_plan(tomllib.loads(text, parse_float=str))).months[2]
     assert month.income == 64 * 540 * 2_200_000
-    # 547.5 W × 1.3 × $0.0929 a kWh, and $0.25.
+    # 547.5 W × 1.3 × $0.0929 per kWh, and $0.25.
     assert month.operator == pytest.approx(64 * 720 * 316_121.575, abs=1)
 
 

@@ -36,7 +36,9 @@ async def suspend(run: Run, cluster_id: int, resume: bool) -> None:
 @commands.manifest_option
 @commands.replace_option
 @commands.set_option
-@click.option("--from", "start", type=UtcTime(), help="In UTC. Default: as soon as allowed.")
+@click.option(
+    "--from", "start", type=UtcTime(), help="The start, in UTC. Default: as soon as allowed."
+)
 @commands.reporter_option
 @click.option("--withdraw", is_flag=True, help="Withdraw the scheduled change.")
 @click.option("--dry-run", is_flag=True, help="Only show what would change, and from when on.")

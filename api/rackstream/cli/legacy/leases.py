@@ -60,14 +60,14 @@ index = same("index", commands.price_index)
 @click.option(
     "--end-fee",
     type=SixDecimals(),
-    help="Percent of the remaining rent that an early end costs. Default: 0.",
+    help="Early exit fee, as a percentage of the remaining rent. Default: 0.",
 )
 @click.option("--lessee", type=Wallet(), help="The only account that may rent, or that is listed.")
 @click.option("--terms", type=InputFile(), help="The written terms. An offer has their SHA-256.")
 @click.option("--expires", type=UtcTime(), help="The offer's expiry, in UTC. Default: in a day.")
 @click.option("--again", is_flag=True, help="Post or rent, although you have done so before.")
 @click.option("--ssh-key", type=InputFile(), help="A public key, such as ~/.ssh/id_ed25519.pub.")
-@click.option("--revoke", is_flag=True, help="Admit no key.")
+@click.option("--revoke", is_flag=True, help="Revoke the current key.")
 @click.option("--uuids", help="The GPUs' UUIDs, separated by commas or white space.")
 @click.option("--host", help="Where the lessee logs in. Default: as before.")
 @click.option("--manifest", type=InputFile(), help="The cluster's GPUs. Default: from --reporter.")

@@ -68,10 +68,14 @@ _WITHOUT_RISK: Final = frozenset({"admit", "cancel", "collect", "release", "lowe
 
 @old("share_loan", signer="lender, borrower, buyer or KYC provider")
 @click.option("--cluster", type=click.IntRange(1, 2**32 - 1), help="Id of the cluster.")
-@click.option("--borrower", type=Wallet(), help="Whose loan. Default: the account's own.")
+@click.option("--borrower", type=Wallet(), help="The borrower. Default: the account's own.")
 @click.option("--offer", type=SixDecimals(), help="Lender: offer to lend these dollars.")
 @click.option("--limit", type=SixDecimals(), help="The most dollars that you lend on a share.")
-@click.option("--rate-bps", type=click.IntRange(0, 10_000), help="Interest a year: 1100 is 11 %.")
+@click.option(
+    "--rate-bps",
+    type=click.IntRange(0, 10_000),
+    help="Annual interest in basis points: 1100 is 11 %.",
+)
 @click.option("--notice-days", type=click.IntRange(7, 90), help="Time to repay after a call.")
 @click.option("--min-dollars", type=SixDecimals(), help="The smallest loan that you accept.")
 @click.option("--hours", type=click.IntRange(1, 720), help="Life of offer or price. Default: 24.")

@@ -31,8 +31,10 @@ _ACTIONS: Final = {
 @click.option("--cluster", type=click.IntRange(1, 2**32 - 1), help="Id of the cluster.")
 @click.option("--sell", type=SHARES, help="Offer to sell this number of shares.")
 @click.option("--buy", type=SHARES, help="Offer to buy this number of shares.")
-@click.option("--price", type=SixDecimals(), help="Dollars a share.")
-@click.option("--hours", type=click.IntRange(1, 720), help="How long it is open. Default: 24.")
+@click.option("--price", type=SixDecimals(), help="Dollars per share.")
+@click.option(
+    "--hours", type=click.IntRange(1, 720), help="How long the offer is open. Default: 24."
+)
 @click.option("--min-shares", type=SHARES, help="The smallest trade that you accept.")
 @click.option("--taker", type=Wallet(), help="The only account that may take the offer.")
 @click.option("--take", metavar="OFFER", help="Trade with the maker of this offer.")

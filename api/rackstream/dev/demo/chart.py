@@ -205,7 +205,7 @@ def _revenue(axes: Any, result: DemoResult) -> None:
     times = [_time(epoch_end(Epoch(epochs[0])))] + [_time(snapshot.at) for snapshot in snapshots]
     rates = [0.0] + [snapshot.rate_usd6_per_hour / USD for snapshot in snapshots]
     axes.step(times, rates, where="post", color=GREEN, linewidth=2.2, label="paid to holders")
-    axes.set_title("Income and pay-out, dollars an hour")
+    axes.set_title("Income and payouts, dollars per hour")
     axes.set_ylim(0, max([*received, *rates, 1.0]) * 1.25)
     _legend(axes)
     _, last = _hours(axes, result, whole=True)
@@ -223,7 +223,7 @@ def _revenue(axes: Any, result: DemoResult) -> None:
 
 def _earners(axes: Any, result: DemoResult) -> None:
     earned = {_EARNERS[who]: amount for who, amount in earned_usd6(result).items() if amount}
-    _bars(axes, "Who earned it, dollars", earned, {"holders": GREEN, "lenders": PURPLE})
+    _bars(axes, "Income by recipient, dollars", earned, {"holders": GREEN, "lenders": PURPLE})
 
 
 def _raised(axes: Any, result: DemoResult) -> None:

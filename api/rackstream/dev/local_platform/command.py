@@ -33,10 +33,10 @@ def _holders(
 
 @click.command(cls=PlainCommand)
 @click.argument("file", type=InputFile(), required=False)
-@click.option("--name", help="Of the cluster's share. Default: My rack.")
+@click.option("--name", help="The share's name. Default: My rack.")
 @click.option("--symbol", help="Default: MINE. The GPUs are named MINE-0, MINE-1 and so on.")
 @click.option("--gpus", type=int, help="The number of GPUs. Default: 8.")
-@click.option("--model", help="Of the GPUs. It chooses rough costs. Default: H100.")
+@click.option("--model", help="The GPU model, used to estimate costs. Default: H100.")
 @click.option(
     "--holder",
     "holders",
@@ -80,7 +80,7 @@ def cli(
 ) -> None:
     """Run your own cluster on a local chain, with one reporter, until Ctrl-C.
 
-    FILE is a cluster's file, as `rackstream cluster template` prints it. Each post to the URL for
+    FILE is a cluster file, as `rackstream cluster template` prints it. Each post to the URL for
     readings covers one hour.
     """
     from rackstream.dev.local_platform.starting import local

@@ -38,14 +38,14 @@ _SALE_OPTIONS = ("input_price", "output_price", "key_file")
     type=SixDecimals(),
     default="3",
     show_default=True,
-    help="Dollars for a million input tokens of these models.",
+    help="Dollars per million input tokens of these models.",
 )
 @click.option(
     "--output-price",
     type=SixDecimals(),
     default="15",
     show_default=True,
-    help="Dollars for a million output tokens of these models.",
+    help="Dollars per million output tokens of these models.",
 )
 @click.option(
     "--model-server-key",

@@ -148,7 +148,7 @@ def _cash(axes: Any, outcome: LifeOutcome) -> None:
         heights = [max(value, 0) / unit for value in values]
         axes.bar(numbers, heights, bottom=bottom, width=0.8, color=colour, alpha=0.85, label=label)
         bottom = [below + height for below, height in zip(bottom, heights, strict=True)]
-    axes.set_title(f"Who got the month's cash, {name}")
+    axes.set_title(f"Monthly cash by recipient, {name}")
     axes.set_ylim(0, max(bottom) * 1.22 or 1)
     _legend(axes)
 
@@ -173,7 +173,7 @@ def _debt(axes: Any, outcome: LifeOutcome) -> None:
 
 def _coverage(axes: Any, outcome: LifeOutcome) -> None:
     _months(axes, outcome)
-    axes.set_title("Coverage of debt service")
+    axes.set_title("Debt service coverage")
     known = [
         (month.number, month.coverage_bps / BPS)
         for month in outcome.months
@@ -204,7 +204,7 @@ def _share(axes: Any, outcome: LifeOutcome) -> None:
     axes.fill_between(numbers, earned, color=GREEN, alpha=0.2, lw=0)
     axes.plot(numbers, earned, color=GREEN, linewidth=2, label="income so far")
     price = plan.share_price_usd6 / USD
-    axes.axhline(price, color=MUTED, linewidth=1, linestyle="--", label="price of a share")
+    axes.axhline(price, color=MUTED, linewidth=1, linestyle="--", label="share price")
     axes.set_title("Income per share, dollars")
     axes.set_ylim(0, max(price, *earned) * 1.25)
     if outcome.sale is not None:

@@ -47,7 +47,7 @@ def describe_division(parts: PriceDivision) -> str:
 def describe_per_share(parts: PriceDivision, supply: int) -> str:
     """Format the holders' proceeds per share, rounded down to a hundredth of a cent."""
     usd6 = parts.holders_usd6 * UNIT // (supply or 1) // 100 * 100
-    return f"{price(usd6)} a share"
+    return f"{price(usd6)} per share"
 
 
 def describe_appraisal(appraisal: Appraisal) -> str:

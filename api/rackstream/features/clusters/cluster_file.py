@@ -171,8 +171,8 @@ def spec_warnings(spec: Mapping[str, bytes | int]) -> Iterator[str]:
     low, high = _USUAL_USD6_PER_GPU
     if not low <= each <= high:
         yield (
-            f"pricePaid is {price(paid)}, or {price(each)} a GPU; usual is {price(low)} to"
-            f" {price(high)} a GPU"
+            f"pricePaid is {price(paid)}, or {price(each)} per GPU; the usual range is"
+            f" {price(low)} to {price(high)} per GPU"
         )
     elif target and not paid // 1_000 <= target <= 2 * paid:
         yield f"reserveTarget is {price(target)}, for hardware that cost {price(paid)}"

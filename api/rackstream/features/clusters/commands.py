@@ -35,7 +35,7 @@ set_option: Final = click.option(
     "changes",
     multiple=True,
     metavar="FIELD=VALUE",
-    help="Set a field, named as in a cluster's file. Repeatable.",
+    help="Set a field, named as in a cluster file. Repeatable.",
 )
 replace_option: Final = click.option(
     "--replace",
@@ -62,7 +62,11 @@ document_option: Final = click.option(
 @cluster.command("template")
 @click.option("--gpu", default="H100", show_default=True, help="The GPU model, for the defaults.")
 @click.option(
-    "--count", type=click.IntRange(1, 1_000_000), default=8, show_default=True, help="Of GPUs."
+    "--count",
+    type=click.IntRange(1, 1_000_000),
+    default=8,
+    show_default=True,
+    help="Number of GPUs.",
 )
 @click.option("--offering", is_flag=True, help="Add the terms to sell shares and take loans.")
 def write_template(gpu: str, count: int, offering: bool) -> None:
@@ -105,7 +109,7 @@ def check_file(path: Path, changes: tuple[str, ...]) -> None:
 
 
 @cluster.sends("register", signer="the registrar", deploys=True, check="sources")
-@click.option("--file", "path", type=InputFile(), help="The cluster's file, in TOML or JSON.")
+@click.option("--file", "path", type=InputFile(), help="The cluster file, in TOML or JSON.")
 @set_option
 @click.option("--issuer", type=Wallet(), help="Default: the file's issuer, or else the registrar.")
 @reporter_option
@@ -298,7 +302,7 @@ async def view_spec(run: Run, cluster_id: int) -> None:
     help="A file with OLD and NEW in each line. Lines that are done already are skipped.",
 )
 @set_option
-@click.option("--start", type=UtcTime(), help="In UTC. Default: as soon as allowed.")
+@click.option("--start", type=UtcTime(), help="The start, in UTC. Default: as soon as allowed.")
 @reporter_option
 async def schedule_spec(
     run: Run,

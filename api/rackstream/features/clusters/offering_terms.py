@@ -220,8 +220,8 @@ class PriorClaims:
     def describe(self) -> Iterator[str]:
         yield (
             f"running cost, paid before the holders earn: the trustee alone can raise it to"
-            f" {price(self.max_tariff)} a kWh and"
-            f" {price(self.max_contracted_rate)} a GPU-hour"
+            f" {price(self.max_tariff)} per kWh and"
+            f" {price(self.max_contracted_rate)} per GPU-hour"
         )
         for rank, loan in enumerate(self.loans, start=1):
             purpose = f" kept to refinance loan {rank - 1}," if loan.is_spare else ""

@@ -188,10 +188,11 @@ class Outlook:
         assumed = self.assumed
         resale = self.assumed.resale_usd6
         return (
-            f"At {price(assumed.price_usd6)} a share, with {PERCENT.show(assumed.utilisation_bps)}"
+            f"At {price(assumed.price_usd6)} per share,"
+            f" with {PERCENT.show(assumed.utilisation_bps)}"
             f" of the GPU-hours sold at {price(assumed.rent_usd6)} today, for"
             f" {len(self.cases[0].months)} months, and"
-            f" {f'a resale at {price(resale)} a GPU' if resale else 'no resale'}"
+            f" {f'a resale at {price(resale)} per GPU' if resale else 'no resale'}"
         )
 
     @property

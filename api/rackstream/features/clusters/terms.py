@@ -73,7 +73,7 @@ class Term:
     def warnings(self, value: int) -> Iterator[str]:
         if value and self.usual and not self.usual[0] <= value <= self.usual[1]:
             low, high = map(self.unit.show, self.usual)
-            yield f"{self.key} is {self.unit.show(value)}; usual is {low} to {high}"
+            yield f"{self.key} is {self.unit.show(value)}; the usual range is {low} to {high}"
 
 
 _MAX_USD6: Final = 10**18

@@ -117,7 +117,7 @@ async def view(run: Run, lease_id: int) -> None:
     type=SixDecimals(),
     default=0,
     show_default=True,
-    help="Percent of the remaining rent that an early end costs.",
+    help="Early exit fee, as a percentage of the remaining rent.",
 )
 @click.option("--lessee", type=Wallet(), help="The only account that may rent.")
 @click.option("--terms", type=InputFile(), help="The written terms. The offer has their SHA-256.")
@@ -222,7 +222,7 @@ async def rent(
 @lease.sends("set-key", signer="the lease's holder")
 @_lease_argument
 @_key_option
-@click.option("--revoke", is_flag=True, help="Admit no key.")
+@click.option("--revoke", is_flag=True, help="Revoke the current key.")
 async def set_key(run: Run, lease_id: int, ssh_key: Path | None, revoke: bool) -> None:
     """Publish the SSH key that may log in to a lease's GPUs, or revoke it."""
     from rackstream.features.leases import files, plans
@@ -271,7 +271,7 @@ async def assign(
 
 @lease.sends("set-spare", signer="the lessee")
 @click.option("--wallet", type=Wallet(), required=True, help="Another wallet of yours.")
-@click.option("--revoke", is_flag=True, help="Take its permission away.")
+@click.option("--revoke", is_flag=True, help="Revoke the spare wallet's permission.")
 async def set_spare(run: Run, wallet: Address, revoke: bool) -> None:
     """Name a spare wallet that can take over your leases if you lose your key.
 

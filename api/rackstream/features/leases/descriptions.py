@@ -30,7 +30,7 @@ def offer_lines(posted: PostedLeaseOffer, now: int) -> Iterator[str]:
 
 
 def terms_lines(offer: LeaseOffer) -> Iterator[str]:
-    yield f"  price      {price(offer.price_usd6_per_gpu_hour)} a GPU-hour"
+    yield f"  price      {price(offer.price_usd6_per_gpu_hour)} per GPU-hour"
     hours = period(offer.from_epoch, offer.until_epoch)
     yield f"  hours      {hours}, at least {offer.min_hours:,} h"
     yield f"  early end  costs {percent(offer.end_fee_bps, BPS)} of the remaining rent"
@@ -53,7 +53,7 @@ def describe_cost(lease: GpuLease, now: Epoch) -> str:
 def summary_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
     yield (
         f"lease {lease.lease_id}: {counted(lease.gpus, 'GPU')} of cluster {lease.cluster_id} at"
-        f" {price(lease.price_usd6_per_gpu_hour)} a GPU-hour, {lease.phase_in(now)}"
+        f" {price(lease.price_usd6_per_gpu_hour)} per GPU-hour, {lease.phase_in(now)}"
     )
     yield f"  hours      {period(lease.from_epoch, lease.until_epoch)}"
     yield f"  holder     {lease.holder}"

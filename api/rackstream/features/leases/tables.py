@@ -15,7 +15,7 @@ from rackstream.kit.cli.tables import numbers, table_of
 
 def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:
     table = table_of(f"GPU prices at block {block.number}, {utc(block.time)}", "model", "region")
-    numbers(table, "a GPU-hour", "leases", "lessees", "GPU-hours")
+    numbers(table, "per GPU-hour", "leases", "lessees", "GPU-hours")
     for index in prices:
         table.add_row(
             escape(index.gpu_model),
@@ -28,7 +28,7 @@ def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:
 
 def leases_table(index: GpuPrice) -> Table:
     table = table_of(f"Leases of {escape(index.gpu_model)}", "lease", "block", "region", "lessee")
-    numbers(table, "a GPU-hour", "GPU-hours")
+    numbers(table, "per GPU-hour", "GPU-hours")
     for lease in index.leases:
         table.add_row(
             str(lease.lease_id),

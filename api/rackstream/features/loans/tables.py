@@ -30,7 +30,7 @@ _RATIOS: Final = (
 def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -> Table | str:
     """Tabulate all loans. `failures` has the reason for each cluster that cannot be read."""
     table = table_of("Loans", "cluster", "rank", "loan", "state")
-    numbers(table, "interest a year", "lent", "owed", "days behind")
+    numbers(table, "annual interest", "lent", "owed", "days behind")
     for reading in readings:
         for rank, loan in enumerate(reading.loans, start=1):
             table.add_row(

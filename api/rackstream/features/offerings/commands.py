@@ -212,7 +212,7 @@ async def refund(
     type=Wallet(),
     help="Acts for the holders. Default: the cluster’s trustee; for a new cluster, the signer.",
 )
-@click.option("--beyond-income", is_flag=True, help="Allow loans that the forecast cannot serve.")
+@click.option("--beyond-income", is_flag=True, help="Allow loans that the forecast cannot service.")
 async def create(
     run: Run,
     path: Path,

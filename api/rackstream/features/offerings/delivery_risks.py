@@ -36,7 +36,7 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
     refund_usd6 = terms.price_usd6 * (BPS - terms.on_order_bps) * missing // (BPS * planned)
     text = (
         f"Warning: {missing:,} of the {planned:,} GPUs of cluster {offering.cluster_id} are not"
-        f" accepted. If that is still so on {utc(terms.deliver_by)}, {price(refund_usd6)} a share"
+        f" accepted. If that is still so on {utc(terms.deliver_by)}, {price(refund_usd6)} per share"
         " are refunded. The refund goes to the original subscriber, not to a later holder."
     )
     return [text] if refund_usd6 else []

@@ -43,8 +43,8 @@ class Promise(NamedTuple):
 PROMISES: Final = (
     Promise(
         "holders",
-        "Only a yes sells",
-        "Unless a loan is in default, the cluster is sold only after the holders’ yes.",
+        "A sale needs approval",
+        "Unless a loan is in default, the cluster is sold only with the holders’ approval.",
         "Sponsor and trustee can sell this cluster at any price after 90 days, even if you vote no."
         " Only a vote to object stops the sale, and only for 120 days.",
         "Sponsor and trustee can sell this cluster at any price that repays its loans. Holders have"
@@ -59,8 +59,8 @@ PROMISES: Final = (
     ),
     Promise(
         "holders",
-        "Silence is never a yes",
-        "These need the holders’ yes: costs above the caps, delivery over 30 days late,"
+        "Silence is not approval",
+        "These need the holders’ approval: costs above the caps, delivery over 30 days late,"
         " refinancing, declaring a holder related, and a new supplier, sponsor, operator or"
         " transfer agent. No vote can more than double the capped costs or the reserve’s share.",
         "Sponsor and trustee can appoint a transfer agent, and with it take your shares in 7 days."
@@ -71,25 +71,25 @@ PROMISES: Final = (
     Promise(
         "holders",
         "Loans stay as offered",
-        "No loan is larger, dearer or due faster than the offering said.",
+        "No loan can be larger, have a higher rate or fall due sooner than the offering stated.",
         "If the offering allows loans, sponsor and trustee can take one that forces a sale. Holders"
         " are not asked.",
     ),
     Promise(
         "holders",
-        "No sale in a pause",
+        "No sale during a pause",
         "No sale closes while the cluster’s income is paused, or in the day after. A pause of the"
         " stablecoin or the chain does not count.",
         "A sale can close while a pause keeps out the income that would stop it.",
     ),
     Promise(
         "lenders",
-        "The largest lender speaks",
-        "The largest lender acts for a loan, until another is larger. Costs above the caps need the"
-        " yes of every loan that has over 5 % of the debt.",
+        "The largest lender is the agent",
+        "The largest lender acts for a loan, until another lender holds more. Costs above the caps"
+        " need the approval of every loan that makes up over 5 % of the debt.",
         "The borrower names your agent, who need not lend. In a default it can buy the cluster for"
         " $0, unless somebody bids more within 30 days. So can a thief with its key. A more senior"
-        " loan, however small, takes your say on the running cost.",
+        " loan, however small, takes away your say on the running cost.",
         "The borrower names your agent, who need not lend. In a default, the trustee and the most"
         " senior loan’s agent can sell the cluster for $0, without an auction.",
     ),
@@ -102,7 +102,7 @@ PROMISES: Final = (
     ),
     Promise(
         "lenders",
-        "No part refinancing",
+        "No partial refinancing",
         "A loan is refinanced in full or not at all.",
         "If you refinance a part of a loan in default, its lenders can take your money and the"
         " cluster.",
@@ -110,10 +110,10 @@ PROMISES: Final = (
     ),
     Promise(
         "supplier",
-        "Delivered GPUs are paid",
-        "The escrow for GPUs that pass by the deadline, which going live moves by 30 days, is due"
-        " to the supplier at once. Replacing it takes the holders’ yes and 14 more days, and is"
-        " impossible once the cluster is live.",
+        "Delivered GPUs are paid for",
+        "The escrow for GPUs that pass their test by the deadline is due to the supplier at once."
+        " The deadline moves by 30 days when the cluster goes live. Replacing the supplier takes"
+        " the holders’ approval and 14 more days, and is impossible once the cluster is live.",
         "Sponsor and trustee can redirect what the supplier has not been paid, even for GPUs that"
         " have passed their test. Leave at least 7 spare days for each test but the last: a dispute"
         " delays the next, and GPUs whose test ends late are not paid for.",
@@ -124,19 +124,19 @@ PROMISES: Final = (
         "holders lenders",
         "A lost wallet gets nothing",
         "A wallet that was recovered in this cluster gets no sale proceeds, refund or loan payment,"
-        " and speaks for no lender. Leases are not recovered.",
+        " and cannot act for lenders. Leases are not recovered.",
         "A wallet that was recovered in another cluster can be paid until it is frozen here.",
     ),
 )
 
 _LOCAL_RECOVERY: Final = (
-    "A recovery acts only in its own cluster. Without this cluster’s transfer agent, nobody on the"
-    " platform can freeze your wallet here."
+    "A recovery applies only to its own cluster. Without this cluster’s transfer agent, nobody on"
+    " the platform can freeze your wallet here."
 )
 SAFEGUARDS: Final = (
     Promise(
         "holders lenders supplier",
-        "No key takes over",
+        "No key can take control",
         "Nobody can replace the cluster’s contracts. The platform appoints no transfer agent, and"
         " excludes no voter.",
         "The platform’s admin can replace the cluster’s contracts at once, and its registrar in 14"
@@ -145,16 +145,16 @@ SAFEGUARDS: Final = (
     Promise(
         "holders",
         "Holders can stop their officers",
-        "A forced transfer of shares waits 30 days, and the holders’ yes cancels it. Holders can"
-        " replace the transfer agent, but sponsor and trustee can dismiss it. The trustee alone"
-        " draws at most a quarter of the reserve’s target a year.",
+        "A forced transfer of shares waits 30 days, and the holders can cancel it by vote. Holders"
+        " can replace the transfer agent, but sponsor and trustee can dismiss it. Acting alone,"
+        " the trustee can draw at most a quarter of the reserve’s target per year.",
         "Trustee and transfer agent can take your shares in 7 days, and no vote stops them. The"
         " trustee alone can empty the reserve whenever it has refilled.",
     ),
     Promise(
         "holders lenders supplier",
-        "A challenge stops no business",
-        "Renting and lending go on while metrics are challenged. Missing reports and refuted"
+        "Challenges do not stop business",
+        "Renting and lending continue while metrics are challenged. Missing reports and refuted"
         " metrics stop them.",
         "For $1,000 a week, anybody can stop renting and lending, if the arbiter is slow. That can"
         " cause a default, or leave the supplier unpaid.",
@@ -171,15 +171,15 @@ SAFEGUARDS: Final = (
 `without` field describes the risk in all earlier releases."""
 
 _FALSE_RECOVERY: Final = (
-    "Transfer agent and trustee can freeze your wallet permanently, and with the platform’s admin"
-    " or KYC provider take all that it holds in 14 days."
+    "The transfer agent and trustee can freeze your wallet permanently and, with the platform’s"
+    " admin or KYC provider, take everything it holds in 14 days."
 )
 NOT_PROMISED: Final = {
     "holders": "An operator can withhold income, and the forced sale that follows can leave you $0."
     " The platform can admit false contracts, and reporters can report false metrics."
     f" {_FALSE_RECOVERY} If other holders do not vote, a fifth of the shares decides. A supplier"
-    " can keep what was paid on order.",
-    "lenders": "An operator can withhold income, and a sale need not repay you. The platform can"
+    " can keep its advance payment.",
+    "lenders": "An operator can withhold income, and a sale may not repay you. The platform can"
     " admit false contracts, and reporters can pass GPUs that do not work."
     f" {_FALSE_RECOVERY} Each failed auction takes 30 days.",
     "supplier": "Nobody has to lend the part of the price that loans were to finance. Trustee,"
@@ -234,8 +234,8 @@ class Figures:
         high = first_floor_up(self.hardware_usd6, self.hardware_usd6)
         low = first_floor_up(0, self.hardware_usd6)
         caps = (
-            f"The caps are {price(self.max_tariff)} a kWh and {price(self.max_contracted_rate)} a"
-            " GPU-hour."
+            f"The caps are {price(self.max_tariff)} per kWh and {price(self.max_contracted_rate)}"
+            " per GPU-hour."
         )
         payments = sum(loan.max_payment_usd6 for loan in self.loans if not loan.is_spare)
         if self.loans:

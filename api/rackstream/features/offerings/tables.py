@@ -58,7 +58,7 @@ def money_table(offering: OfferingPage) -> Table:
     for name, usd6 in (
         ("paid in", offering.usd6(totals.subscribed_shares)),
         ("paid to the payee", totals.released_usd6),
-        ("given back by the payee", totals.returned_usd6),
+        ("returned by the payee", totals.returned_usd6),
         ("refunded to investors", totals.refunded_usd6),
         ("held for the investors", totals.escrow_usd6),
     ):

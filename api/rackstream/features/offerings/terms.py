@@ -119,7 +119,8 @@ class TermSheet:
         sale = self.sale
         yield Term(
             "Price",
-            f"{price(sale.price_usd6)} a share. Up to {sale.hard_cap_shares:,} shares are sold, for"
+            f"{price(sale.price_usd6)} per share."
+            f" Up to {sale.hard_cap_shares:,} shares are sold, for"
             f" {price(sale.hard_cap_shares * sale.price_usd6)}. The hardware costs"
             f" {price(self.spec.price_paid_usd6)}.",
         )
@@ -205,12 +206,12 @@ class TermSheet:
         max_tariff = max(tariff, charter.maxTariffUsd6PerKwh)
         max_rate = max(rate, charter.maxContractedRateUsd6PerGpuHour)
         if max_tariff > tariff or max_rate > rate:
-            rise = f"can raise it to {price(max_tariff)} a kWh and {price(max_rate)} a GPU-hour"
+            rise = f"can raise it to {price(max_tariff)} per kWh and {price(max_rate)} per GPU-hour"
         else:
             rise = "cannot raise it"
         yield Term(
             "Running cost",
-            f"The operator is paid first: {price(tariff)} a kWh and"
+            f"The operator is paid first: {price(tariff)} per kWh and"
             f" {price(rate)} {hour}. The trustee alone {rise}. {beyond}."
             " Each rise needs seven days’ notice.",
         )

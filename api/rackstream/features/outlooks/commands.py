@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @click.argument("cluster_id", metavar="[CLUSTER]", type=CLUSTER_ID, required=False)
-@click.option("--file", "path", type=InputFile(), help="A cluster's file. It needs no chain.")
+@click.option("--file", "path", type=InputFile(), help="A cluster file. No chain is needed.")
 @click.option("--price", metavar="DOLLARS", help="Share price. Default: market or issue price.")
 @click.option("--rent", metavar="DOLLARS", help="Today's rent for a sold GPU-hour.")
 @click.option(
@@ -28,7 +28,11 @@ if TYPE_CHECKING:
     metavar="PERCENT",
     help="The part of the GPU-hours that is sold.",
 )
-@click.option("--rent-change", metavar="PERCENT", help="Per year, such as -15%. Gives one case.")
+@click.option(
+    "--rent-change",
+    metavar="PERCENT",
+    help="Annual change in rent, such as -15%. Shows only this case.",
+)
 @click.option("--resale", metavar="DOLLARS", help="Price of a GPU at its end of life. Default: 0.")
 @token_options
 async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:

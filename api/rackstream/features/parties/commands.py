@@ -39,7 +39,7 @@ async def list_parties(run: Run, cluster_id: int) -> None:
 @cluster_argument
 @click.option("--name", required=True, help='Your name. "" withdraws what you have published.')
 @click.option("--website", default="", metavar="URL", help="It must begin with https://.")
-@click.option("--contact", default="", help="Such as an e-mail address.")
+@click.option("--contact", default="", help="Contact details, such as an e-mail address.")
 async def introduce(run: Run, cluster_id: int, name: str, website: str, contact: str) -> None:
     """Publish your name, website and contact. They appear beside your address in every cluster."""
     from rackstream.domain.signing.announcements import Announcement, parse_website, parse_words

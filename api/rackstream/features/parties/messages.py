@@ -18,7 +18,7 @@ def record_rows(record: Record) -> list[tuple[str, str]]:
         ("Assigned to holders", cents(record.holders_usd6)),
         ("Income from customers", cents(record.customers_usd6)),
         ("Income from related parties", cents(record.related_usd6)),
-        ("Income that it reported itself", cents(record.reported_usd6)),
+        ("Self-reported income", cents(record.reported_usd6)),
         ("Defaults", str(record.defaults)),
         ("Dismissed or resigned", str(record.dismissals)),
     ]

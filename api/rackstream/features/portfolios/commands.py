@@ -141,7 +141,7 @@ async def lost_key(run: Run, wallet: Address) -> None:
 
 
 @portfolio.sends("buy", signer="the buyer")
-@click.option("--dollars", type=SixDecimals(), required=True, help="The most to spend.")
+@click.option("--dollars", type=SixDecimals(), required=True, help="The maximum to spend.")
 @click.option(
     "--operator-cap",
     type=click.IntRange(1, 100),

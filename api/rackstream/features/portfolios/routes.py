@@ -198,7 +198,7 @@ async def get_purchase_plan(
     request: Request,
     address: AddressPath,
     dollars: Annotated[
-        str, Query(max_length=30, description="The most to spend.", examples=["10000"])
+        str, Query(max_length=30, description="The maximum to spend.", examples=["10000"])
     ],
     cap: Annotated[int, Query(ge=1, le=100, description="Cap per operator, in %.")] = 40,
     premium: Annotated[

@@ -16,7 +16,7 @@ from rackstream.kit.cli.tables import numbers, table_of
 
 
 def positions_table(positions: Sequence[Position]) -> Table:
-    table = table_of("Cost, worth and gain", "cluster", "holding")
+    table = table_of("Cost, value and gain", "cluster", "holding")
     numbers(table, "invested", "sold or repaid", "income", "at open bids", "book value", "gain")
 
     def cells(position: Position) -> list[str]:

@@ -69,7 +69,7 @@ bill_options = option_group(
     click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),
     click.option("--usd-rate", type=SixDecimals(), help="Dollars per unit of its currency."),
     layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
-    click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: fees, taxes."),
+    click.option("--surcharge", type=SixDecimals(), help="Fees and taxes, in dollars per kWh."),
     click.option("--hourly", is_flag=True, help="Show each hour instead of each day."),
 )
 

@@ -113,7 +113,7 @@ async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailm
     return [
         saving,
         f"Lessees get back up to {price(refunds)}, which a grid price of"
-        f" {price(ceil(refunds / kwh))} a kWh covers.",
+        f" {price(ceil(refunds / kwh))} per kWh covers.",
     ]
 
 

@@ -91,7 +91,7 @@ class PowerPrices:
             first, *others = sorted(time for time in self.by_time if self._epoch_of(time) == epoch)
             rows = self.sources[first] + f" and {len(others)} more" * bool(others)
             mean = price(round(hourly[epoch]))
-            yield f"{word} hour: {utc(epoch * EPOCH_SECONDS)}, {mean} a kWh, from {rows}."
+            yield f"{word} hour: {utc(epoch * EPOCH_SECONDS)}, {mean} per kWh, from {rows}."
 
     def _epoch_of(self, time: int) -> int:
         return (time - self.is_end) // EPOCH_SECONDS

@@ -16,7 +16,7 @@ from rackstream.types import EPOCH_SECONDS
 def bill_table(cluster_id: int, bill: PowerBill, *, is_hourly: bool) -> Table:
     """Tabulate a power bill by UTC day, or by hour."""
     table = table_of(f"Power of cluster {cluster_id} {period_of(bill.epochs)}", "from")
-    numbers(table, "kWh", "a kWh", "supplier", "tariff", "owed back")
+    numbers(table, "kWh", "per kWh", "supplier", "tariff", "owed back")
     for _, hours in groupby(bill.hours, lambda hour: hour.epoch // (1 if is_hourly else 24)):
         part = PowerBill(tuple(hours))
         table.add_row(utc(part.epochs.start * EPOCH_SECONDS), *_cells(part))

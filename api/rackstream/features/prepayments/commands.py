@@ -106,7 +106,7 @@ async def list_prepayments(run: Run, cluster_id: int) -> None:
 @income.sends("refund-prepayments", signer="the payer, or the refund address")
 @cluster_argument
 async def refund_prepayments(run: Run, cluster_id: int) -> None:
-    """Refund the unearned rest of your prepayments to a retired cluster. Keepers do this too."""
+    """Refund the unearned part of your prepayments to a retired cluster. Keepers do this too."""
     from rackstream.features.prepayments.plans import plan_refunds
 
     if sent := await run.send(await plan_refunds(run.platform, run.address, cluster_id)):

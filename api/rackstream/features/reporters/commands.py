@@ -117,7 +117,11 @@ async def verify(
 
 @reporter.reads("statement")
 @click.option(
-    "--month", type=click.DateTime(["%Y-%m"]), metavar="YYYY-MM", required=True, help="In UTC."
+    "--month",
+    type=click.DateTime(["%Y-%m"]),
+    metavar="YYYY-MM",
+    required=True,
+    help="The month, in UTC.",
 )
 @click.option("--rate", type=SixDecimals(), required=True, help="Dollars per reporter and hour.")
 @click.option("--block", type=click.IntRange(0), help="Recompute the statement of this block.")

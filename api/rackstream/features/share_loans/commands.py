@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 
 share_loan = Noun("share-loan", "Borrow or lend against shares.")
 
-_borrower_option = click.option("--borrower", type=Wallet(), required=True, help="Whose loan.")
-_own_option = click.option("--borrower", type=Wallet(), help="Whose loan. Default: your own.")
+_borrower_option = click.option("--borrower", type=Wallet(), required=True, help="The borrower.")
+_own_option = click.option("--borrower", type=Wallet(), help="The borrower. Default: your own.")
 _hours_option = click.option(
     "--hours",
     type=click.IntRange(1, 720),
     default=24,
     show_default=True,
-    help="How long it is open.",
+    help="How long the offer is open.",
 )
 
 
@@ -94,14 +94,12 @@ async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
 @share_loan.sends("offer", signer="the lender")
 @cluster_argument
 @click.option("--dollars", type=SixDecimals(), required=True, help="Total for all borrowers.")
-@click.option(
-    "--limit", type=SixDecimals(), required=True, help="The most that you lend on a share."
-)
+@click.option("--limit", type=SixDecimals(), required=True, help="The maximum loan per share.")
 @click.option(
     "--rate-bps",
     type=click.IntRange(0, 10_000),
     required=True,
-    help="Interest a year: 1100 is 11 %.",
+    help="Annual interest in basis points: 1100 is 11 %.",
 )
 @click.option(
     "--notice-days", type=click.IntRange(7, 90), required=True, help="Time to repay after a call."
@@ -236,7 +234,9 @@ async def release(
 @share_loan.sends("set-price", signer="the borrower")
 @cluster_argument
 @_own_option
-@click.option("--price", type=SixDecimals(), required=True, help="Dollars a share; 0 withdraws it.")
+@click.option(
+    "--price", type=SixDecimals(), required=True, help="Dollars per share; 0 withdraws it."
+)
 @_hours_option
 async def set_price(
     run: Run, cluster_id: int, borrower: Address | None, price: int, hours: int
@@ -284,7 +284,7 @@ async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
 @share_loan.sends("forgive", signer="the lender")
 @cluster_argument
 @_borrower_option
-@click.option("--dollars", type=SixDecimals(), help="How much. Default: all.")
+@click.option("--dollars", type=SixDecimals(), help="The amount. Default: all.")
 @again_option
 async def forgive(
     run: Run, cluster_id: int, borrower: Address, dollars: int | None, again: bool
@@ -322,7 +322,7 @@ async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
 @share_loan.sends("buy", signer="the buyer")
 @cluster_argument
 @_borrower_option
-@click.option("--shares", type=SHARES, required=True, help="How many.")
+@click.option("--shares", type=SHARES, required=True, help="Number of shares.")
 @again_option
 async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: bool) -> None:
     """Buy a loan's collateral at its current price."""

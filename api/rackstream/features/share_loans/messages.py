@@ -50,7 +50,7 @@ def rate(bps: int) -> str:
 def describe_offer(offer: LoanOffer) -> str:
     text = (
         f"You offer to lend {price(offer.amount_usd6)} against shares of cluster"
-        f" {offer.cluster_id}, at most {price(offer.limit_usd6_per_share)} a share, at"
+        f" {offer.cluster_id}, at most {price(offer.limit_usd6_per_share)} per share, at"
         f" {rate(offer.rate_bps)} a year with {offer.notice_days} days’ notice. The offer is open"
         f" until {utc(offer.expires_at)}."
     )
@@ -136,7 +136,7 @@ def _borrowed(f: Mapping[str, Any]) -> str:
 def _asked(f: Mapping[str, Any]) -> str:
     if not f["priceUsd6PerShare"]:
         return "The borrower withdrew the price."
-    return f"The borrower asks {price(f['priceUsd6PerShare'])} a share until {utc(f['untilAt'])}."
+    return f"The borrower asks {price(f['priceUsd6PerShare'])} per share until {utc(f['untilAt'])}."
 
 
 def _not_the_holder(f: Mapping[str, Any]) -> str:
@@ -173,7 +173,7 @@ _EVENTS: Final[Mapping[str, _Sentence]] = {
     "Assigned": lambda f: f"The loan was assigned to {f['lender']}.",
     "Called": lambda f: (
         f"The lender called the loan. Unless it is repaid, an auction starts at"
-        f" {utc(f['noticeEndsAt'])}, at {price(f['priceUsd6PerShare'])} a share."
+        f" {utc(f['noticeEndsAt'])}, at {price(f['priceUsd6PerShare'])} per share."
     ),
     "CallWithdrawn": lambda _: "The lender withdrew the call.",
     "PriceLowered": lambda f: f"The auction’s price fell to {price(f['priceUsd6PerShare'])}.",

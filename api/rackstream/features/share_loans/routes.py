@@ -167,7 +167,7 @@ async def get_post_offer(
         draft = lender_plans.LoanOfferDraft(
             cluster_id=cluster_id,
             amount_usd6=parse_dollars(dollars, "The amount"),
-            limit_usd6_per_share=parse_price(limit, "The limit a share"),
+            limit_usd6_per_share=parse_price(limit, "The limit per share"),
             rate_bps=parse_rate(rate),
             notice_days=parse_whole(notice, "The notice", "day"),
             hours=parse_whole(hours, "The number of hours"),

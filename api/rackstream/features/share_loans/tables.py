@@ -18,10 +18,10 @@ ENTRIES_SHOWN: Final = 30
 
 
 def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
-    table = table_of(f"Offers of loans in cluster {cluster_id}")
+    table = table_of(f"Loan offers in cluster {cluster_id}")
     # Never wrap an id, because it could then not be copied.
     table.add_column("offer", no_wrap=True)
-    numbers(table, "dollars", "a share", "a year")
+    numbers(table, "dollars", "per share", "per year")
     table.add_column("terms", overflow="fold")
     for funded in offers:
         offer = funded.offer
@@ -41,7 +41,7 @@ def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
 
 def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
     table = table_of(f"Loans against shares of cluster {cluster_id}", "borrower, lender")
-    numbers(table, "debt", "shares", "a year")
+    numbers(table, "debt", "shares", "per year")
     table.add_column("state", overflow="fold")
     for position in positions:
         table.add_row(
@@ -59,7 +59,7 @@ def value_table(value: ShareValue) -> Table:
     trade = value.last_trade
     last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
     table.add_row("last trade of $1,000 or more", last)
-    table.add_row("income of 30 days, at today’s rate", price(value.month_usd6))
+    table.add_row("30 days’ income, at today’s rate", price(value.month_usd6))
     table.add_row("book value", price(value.book_usd6))
     return table
 
@@ -78,7 +78,7 @@ def loan_table(position: LoanPosition) -> Table:
         ("forgiven", price(loan.forgiven_usd6)),
         ("lender", loan.lender),
         ("terms", f"{rate(terms.rate_bps)} a year, {terms.notice_days} days’ notice"),
-        ("an auction starts at", f"{price(terms.start_usd6_per_share)} a share"),
+        ("an auction starts at", f"{price(terms.start_usd6_per_share)} per share"),
         ("loan wallet", loan.wallet),
         ("shares in it", shares(position.shares)),
         ("income to collect", price(position.uncollected_usd6)),

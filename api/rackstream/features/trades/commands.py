@@ -78,12 +78,12 @@ class TradeTerms(TypedDict):
 
 _offer_options = option_group(
     cluster_argument,
-    click.option("--shares", type=SHARES, help="How many."),
-    click.option("--dollars", type=SixDecimals(), help="Instead: for at most this amount."),
+    click.option("--shares", type=SHARES, help="Number of shares."),
+    click.option("--dollars", type=SixDecimals(), help="The maximum amount; replaces --shares."),
     click.option(
         "--price",
         type=SixDecimals(),
-        help="Dollars a share. With it, you post an offer that waits for a taker.",
+        help="Dollars per share. With it, you post an offer that waits for a taker.",
     ),
     click.option(
         "--hours",
@@ -120,7 +120,7 @@ async def buy(run: Run, **terms: Unpack[TradeTerms]) -> None:
 
 @trade.sends("take", signer="the seller or the buyer")
 @click.argument("offer")
-@click.option("--shares", type=SHARES, help="How many. Default: all that are left.")
+@click.option("--shares", type=SHARES, help="Number of shares. Default: all that are left.")
 @again_option
 async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
     """Accept a specific offer to buy or sell shares.

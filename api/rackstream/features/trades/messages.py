@@ -90,7 +90,7 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
         if is_as_good:
             warnings.append(
                 f"Warning: You can {verb} now for"
-                f" {price(best.terms.price_usd6)} a share, up to {share_count(best.covered)}."
+                f" {price(best.terms.price_usd6)} per share, up to {share_count(best.covered)}."
                 " Offers are not matched: yours would wait until somebody takes it."
             )
     return warnings
@@ -122,7 +122,7 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
     usd6 = cost_of(takes)
     return (
         f"In all you {verb} {share_count(units)} for"
-        f" {cents(usd6)}, at an average of {_average(units, usd6)} a share."
+        f" {cents(usd6)}, at an average of {_average(units, usd6)} per share."
     )
 
 

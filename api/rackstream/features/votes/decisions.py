@@ -239,7 +239,7 @@ class DecisionReader:
         share = await self.platform.share(self.cluster_id)
         supply = await share.read("totalSupply", block=self.block.number)
         each = usd6 * UNIT // supply if supply else 0
-        return f"{dollars(each, decimals=2 if each >= UNIT or not each else 4)} a share"
+        return f"{dollars(each, decimals=2 if each >= UNIT or not each else 4)} per share"
 
 
 def _rule_of(kind: CallKind | None, agrees: bool) -> str:
@@ -255,7 +255,7 @@ def _rule_of(kind: CallKind | None, agrees: bool) -> str:
     others = (
         "Sponsor, trustee and lenders" if kind is CallKind.CHANGE_DEAL else "Sponsor and trustee"
     )
-    return f"{others} decide too. Without the holders’ yes, it cannot happen."
+    return f"{others} decide too. Without the holders’ approval, it cannot happen."
 
 
 def _max_yearly_cost_up(spec: ClusterSpec) -> int:

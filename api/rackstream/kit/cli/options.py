@@ -161,7 +161,7 @@ loan_option: Final = click.option(
 epoch_option: Final = click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)
 
 again_option: Final = click.option(
-    "--again", is_flag=True, help="Do it even if you did the same before."
+    "--again", is_flag=True, help="Repeat an action that you have already taken."
 )
 """The option `--again`, which sends a plan even if it repeats an earlier action (`done_before`)."""
 
@@ -171,10 +171,18 @@ json_option: Final = click.option(
 """`--json` for commands that need no chain. Commands built as a `Verb` get it automatically."""
 
 token_options: Final = option_group(
-    click.option("--input-price", metavar="DOLLARS", help="For a million tokens; replaces --rent."),
-    click.option("--input-throughput", metavar="TOKENS", help="For each busy GPU-second."),
-    click.option("--output-price", metavar="DOLLARS", help="For a million tokens."),
-    click.option("--output-throughput", metavar="TOKENS", help="For each busy GPU-second."),
-    click.option("--cached-price", metavar="DOLLARS", help="For a million cached input tokens."),
-    click.option("--cached-throughput", metavar="TOKENS", help="Besides the other input tokens."),
+    click.option(
+        "--input-price", metavar="DOLLARS", help="Price per million tokens; replaces --rent."
+    ),
+    click.option("--input-throughput", metavar="TOKENS", help="Tokens per busy GPU-second."),
+    click.option("--output-price", metavar="DOLLARS", help="Price per million tokens."),
+    click.option("--output-throughput", metavar="TOKENS", help="Tokens per busy GPU-second."),
+    click.option(
+        "--cached-price", metavar="DOLLARS", help="Price per million cached input tokens."
+    ),
+    click.option(
+        "--cached-throughput",
+        metavar="TOKENS",
+        help="Cached tokens per busy GPU-second, on top of other input.",
+    ),
 )

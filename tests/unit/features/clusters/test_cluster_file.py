@@ -110,7 +110,9 @@ def test_describe__stated_prices__says_what_a_share_would_earn(path):
     lines = list(cluster_file.read(path, ["authorisedShares=1000"]).describe())
 
     # Five years of 70,080 GPU-hours at $1.00 less 395 W × 1.3 × $0.0929 and $0.25, for $300,000.
-    assert lines[-5].startswith("At $300.00 a share, with 50% of the GPU-hours sold at $2.00 today")
+    assert lines[-5].startswith(
+        "At $300.00 per share, with 50% of the GPU-hours sold at $2.00 today"
+    )
     assert lines[-4] == "  Rents stay flat: $820 back, −6.7% a year, never paid back."
     assert "the issuer’s forecast" in lines[-1]
 
@@ -293,11 +295,17 @@ def test_read__documents_null__is_no_documents(path, tmp_path):
         ),
         (
             "contractedRateUsd6PerGpuHour=1",
-            ["contractedRate is $0.000001/GPU-hour; usual is $0.005/GPU-hour to $5.00/GPU-hour"],
+            [
+                "contractedRate is $0.000001/GPU-hour;"
+                " the usual range is $0.005/GPU-hour to $5.00/GPU-hour"
+            ],
         ),
         (
             "pricePaidUsd6=300000",
-            ["pricePaid is $0.30, or $0.0375 a GPU; usual is $100.00 to $200,000.00 a GPU"],
+            [
+                "pricePaid is $0.30, or $0.0375 per GPU;"
+                " the usual range is $100.00 to $200,000.00 per GPU"
+            ],
         ),
         ("reserveTargetUsd6=60000", ["reserveTarget is $0.06, for hardware that cost $300,000.00"]),
         ("symbol==1+1", ["spreadsheets take the symbol '=1+1' for a formula"]),

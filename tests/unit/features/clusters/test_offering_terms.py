@@ -127,7 +127,7 @@ def test_warnings__percent_written_as_basis_points__shows_the_rate(document, tmp
 
     warnings = list(plan_in(document, tmp_path).warnings())
 
-    assert warnings == ["maxRate is 0.12%; usual is 1% to 35%"]
+    assert warnings == ["maxRate is 0.12%; the usual range is 1% to 35%"]
 
 
 def test_read__mistakes_in_every_section__come_in_one_run(document, tmp_path):

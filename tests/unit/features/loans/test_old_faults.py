@@ -169,7 +169,7 @@ def test_fund__cost_beyond_the_charter_is_scheduled__needs_the_flag(
 def test_trade__gpus_are_not_accepted__warns_that_the_refund_stays(
     terminal, record, live, group, holder, relayer
 ):
-    warning = "$50.00 a share are refunded. The refund goes to the original subscriber"
+    warning = "$50.00 per share are refunded. The refund goes to the original subscriber"
     sell = "trade sell 1 --shares 10 --price 100"
     assert warning in terminal.run(sell, holder).stderr
     (offer,) = terminal.json("trade list 1")["offers"]

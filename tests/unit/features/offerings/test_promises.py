@@ -41,7 +41,7 @@ def test_promises_of__each_release__says_what_it_keeps_or_lacks():
     )
     assert told(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10") == 2
     old_deployment = replace(FIGURES, has_safeguards=False)
-    assert "Lacks promised safeguard “No key takes over”" in told(newest, old_deployment)
+    assert "Lacks promised safeguard “No key can take control”" in told(newest, old_deployment)
     assert "Leases and loans against shares still pay" in told("0.5.0", old_deployment)
     spare = replace(old_deployment, loans=[LoanLimits(10**12, 1_200, is_spare=True)])
     assert "Lacks promise 4" in told("0.5.0", spare)

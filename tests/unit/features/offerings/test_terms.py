@@ -37,14 +37,14 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
         written = text_of(filters.sentence(f"{name} {term['text']}"))
         assert written in page[: page.rindex("Subscribe")]
         assert asked.stderr.count(f"{term['name']}: {term['text']}") == 1
-    assert "only after the holders’ yes" in wallet.json()["text"]
+    assert "only with the holders’ approval" in wallet.json()["text"]
     texts = {term["name"]: term["text"] for term in terms}
     for name, words in (
         ("Lock-up", "Retail investors cannot sell or transfer before 2031-01-01"),
         ("Holding limits", "at least 10. Each may hold at most 900"),
         ("Holding limits", "408"),
         ("Loans", "Loan 2: at most $50,000.00"),
-        ("Running cost", "The trustee alone can raise it to $0.10 a kWh"),
+        ("Running cost", "The trustee alone can raise it to $0.10 per kWh"),
         ("4. Loans stay as offered", "need at most $5,165.00 in 30 days"),
         ("Escrow", "50.00 % of your money leaves the escrow"),
     ):

@@ -45,7 +45,7 @@ def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
     assert "$6.00 from related parties is left out." in before["notes"]
     assert "Only 2 hours" in before["warning"]
     assert (before["rentUsd6"], after["rentUsd6"]) == (str(4 * USD), str(6 * USD))
-    # 400 Wh × 1.5 × $0.10 a kWh, and the contracted rate.
+    # 400 Wh × 1.5 × $0.10 per kWh, and the contracted rate.
     first, second = (int(month["operatorUsd6"]) for month in after["cases"][0]["months"][1:3])
     assert first == second == 730 * (60_000 + CONTRACTED)
     for case in after["cases"]:

@@ -87,7 +87,7 @@ def test_power__dearer_than_the_tariff__moves_no_money(place, terminal, tmp_path
     power = _metered(place, tmp_path, [1_000], [90])
     said = terminal.ok(f"power pay {power} --surcharge 0.1029", place.scenario.operator)
     assert "The operator is owed $0.13." in said
-    assert "UTC, $0.09 a kWh, from row 2" in said
+    assert "UTC, $0.09 per kWh, from row 2" in said
     assert place.coin.balanceOf(place.scenario.operator) == FUNDS
 
 

@@ -349,9 +349,9 @@ def test_describe__half_hours_in_euros__shows_zone_unit_and_prices(tmp_path):
     (path := tmp_path / "a.csv").write_text(f"Start (CET),ct/kWh\n{rows}")
     prices = read_prices(path, PriceFormat(usd_rate=1_100_000))
     assert list(prices.describe(prices.epochs)) == [
-        "First hour: 2027-06-30 22:00 UTC, $0.0165 a kWh, from row 2"
+        "First hour: 2027-06-30 22:00 UTC, $0.0165 per kWh, from row 2"
         " (2027-07-01 00:00 in Europe/Brussels: 1 ct/kWh) and 1 more.",
-        "Last hour: 2027-06-30 23:00 UTC, $0.0385 a kWh, from row 4"
+        "Last hour: 2027-06-30 23:00 UTC, $0.0385 per kWh, from row 4"
         " (2027-07-01 01:00 in Europe/Brussels: 3 ct/kWh) and 1 more.",
     ]
 

@@ -363,7 +363,7 @@ def test_admit__twice_or_for_a_stranger__attests_once(place):
     [
         (OFFER.replace("20000", "50001"), r"needs \$50,001.00, and you have \$50,000.00"),
         (OFFER.replace("20000", "0"), "The amount is"),
-        (OFFER.replace("--limit 15", "--limit 1e20"), "The limit a share is"),
+        (OFFER.replace("--limit 15", "--limit 1e20"), "The limit per share is"),
         (OFFER.replace("--cluster 1", "--cluster 9"), "9"),
         (f"{OFFER} --min-dollars 20001", "The smallest loan is"),
         ("share_loan --cluster 1 --offer 5", "--offer requires --limit"),

@@ -70,7 +70,7 @@ def test_post__crosses_the_market__names_the_better_price(place, terminal):
     crossing = terminal.run("trade buy 1 --shares 100 --price 31 --dry-run", place.ben)
     waiting = terminal.run("trade buy 1 --shares 100 --price 30 --dry-run", place.ben)
 
-    assert "Warning: You can buy now for $30.40 a share" in crossing.stderr
+    assert "Warning: You can buy now for $30.40 per share" in crossing.stderr
     assert "buy now" not in waiting.stderr
 
 

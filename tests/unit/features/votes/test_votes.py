@@ -131,11 +131,11 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     raised, sold = terminal.json("vote list 1")["proposals"][0]["calls"]
 
     # A quarter more for each GPU-hour of a year, on 1,500 shares.
-    assert f"${spec['gpuCount'] * 8_760 / 4 / 1_500:,.2f} a share more" in raised["effect"]
+    assert f"${spec['gpuCount'] * 8_760 / 4 / 1_500:,.2f} per share more" in raised["effect"]
     assert sold["title"].startswith("Object to this: Wind up")
     assert "first bid of an auction" in sold["effect"]
     assert "holders $149,999." in sold["effect"]
-    assert "$99.99 a share" in sold["effect"]
+    assert "$99.99 per share" in sold["effect"]
 
 
 def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
@@ -151,7 +151,7 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     )
     promises = offering.json()["promises"]
 
-    assert "only after the holders’ yes" in promises["holders"][0]["text"]
+    assert "only with the holders’ approval" in promises["holders"][0]["text"]
     assert "first floor is $225,000.00" in promises["holders"][1]["text"]
     assert (offers.json()["promises"], loans.json()["promises"]) == (
         promises["holders"],
@@ -161,10 +161,10 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
         assert all(term["text"] in text_of(page.text) for term in promises[party])
     assert all(term["text"] in bid.json()["text"] for term in promises["holders"])
     sell = terminal.run("trade sell 1 --shares 1 --price 100", holder)
-    assert "holders’ yes" not in sell.stderr
+    assert "holders’ approval" not in sell.stderr
     (offer,) = terminal.json("trade list 1")["offers"]
     take = terminal.run(f"trade take {offer['offerId']} --dry-run", other_holder)
-    assert "only after the holders’ yes" in take.stderr
+    assert "only with the holders’ approval" in take.stderr
 
 
 def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
@@ -241,9 +241,9 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     console = InvestorConsole(record.directory, output).verbs()
     console["propose"](1, holder, agree=call)
     said = output.file.getvalue()
-    assert "Without the holders’ yes, it cannot happen" in said
+    assert "Without the holders’ approval, it cannot happen" in said
     assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in said
-    assert "$6,000.00 a year, instead of $12,000.00: $4.00 a share less" in said
+    assert "$6,000.00 a year, instead of $12,000.00: $4.00 per share less" in said
 
     days_later(3)
     console["vote"](1, proposal_in(said), "for", holder)

@@ -153,7 +153,7 @@ _term_options = option_group(
         "--rate-bps",
         type=click.IntRange(*RATES_BPS),
         required=True,
-        help="Interest a year in 1/10,000: 1200 is 12 %.",
+        help="Annual interest in basis points: 1200 is 12 %.",
     ),
     click.option(
         "--periods",
@@ -189,7 +189,7 @@ _term_options = option_group(
         help="Allow --repayment end although no spare facility can refinance the loan.",
     ),
     click.option(
-        "--beyond-income", is_flag=True, help="Borrow more than today's income can serve."
+        "--beyond-income", is_flag=True, help="Borrow more than today's income can service."
     ),
     click.option("--outside-agent", is_flag=True, help="Name an agent who cannot lend."),
 )
@@ -279,7 +279,7 @@ async def repay(
         )
 
 
-cash_sweep = loan.noun("cash-sweep", "Have all income repay a loan, or end that.")
+cash_sweep = loan.noun("cash-sweep", "Start or stop using all income to repay a loan.")
 
 
 @cash_sweep.sends("start", signer="the cluster's trustee")

@@ -194,14 +194,14 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
         (
             ("GPUs", f"{spec.gpu_count} × {spec.gpu_model}"),
             ("Place", spec.region),
-            ("Most power", f"{spec.gpu_max_power_watts} W a GPU"),
-            ("Energy price", f"{dollars(spec.tariff_usd6_per_kwh, decimals=6)} a kWh"),
+            ("Maximum power", f"{spec.gpu_max_power_watts} W per GPU"),
+            ("Energy price", f"{dollars(spec.tariff_usd6_per_kwh, decimals=6)} per kWh"),
             (
                 "Other running cost",
-                f"{dollars(spec.contracted_rate_usd6_per_gpu_hour, decimals=6)} a GPU-hour",
+                f"{dollars(spec.contracted_rate_usd6_per_gpu_hour, decimals=6)} per GPU-hour",
             ),
             ("To the reserve", percent(spec.reserve_share_bps, BPS)),
-            ("Reserve at most", dollars(spec.reserve_target_usd6)),
+            ("Maximum reserve", dollars(spec.reserve_target_usd6)),
             ("Price paid", dollars(spec.price_paid_usd6)),
             ("Merkle root of the GPUs", to_hex(spec.gpu_set_root)),
             ("Merkle root of the documents", to_hex(spec.documents_root)),
@@ -220,9 +220,9 @@ def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
     return DescribedCall(
         "Change who may hold the shares",
         (
-            ("Least an investor holds", min_text),
-            ("Most an investor holds", max_text),
-            ("Most investors", max_holders),
+            ("Minimum holding", min_text),
+            ("Maximum holding", max_text),
+            ("Maximum investors", max_holders),
             ("Locked until", lock_ends or "not locked"),
             ("Countries", countries),
         ),

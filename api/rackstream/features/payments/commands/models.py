@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 _OWNER: Final = "the model's owner"
 _THROUGHPUT = click.IntRange(0, 10**9)
-_THROUGHPUT_HELP = "Tokens for each busy GPU-second, to compare the prices with the running cost."
+_THROUGHPUT_HELP = "Tokens per busy GPU-second, to compare the prices with the running cost."
 _FLEET: Final = click.Path(dir_okay=False, path_type=Path)
 
 model = Noun("model", "Register models, collect their royalties, and sign prices.")
@@ -36,7 +36,7 @@ royalty_option = click.option(
     "--royalty",
     type=click.IntRange(0, 1_000),
     metavar="BPS",
-    help="In 1/10,000 of customers' payments: 300 is 3 %.",
+    help="Basis points of customers' payments: 300 is 3 %.",
 )
 pay_to_option = click.option(
     "--pay-to", type=Wallet(), help="The account that receives royalties. Initially the owner."

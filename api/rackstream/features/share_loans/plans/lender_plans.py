@@ -39,7 +39,7 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
     require_ranges(
         ShareLoanRefused,
         ("amount", draft.amount_usd6, 1, UINT64_MAX, price),
-        ("limit a share", draft.limit_usd6_per_share, 1, UINT64_MAX // START_MULTIPLE, price),
+        ("limit per share", draft.limit_usd6_per_share, 1, UINT64_MAX // START_MULTIPLE, price),
         ("rate", draft.rate_bps, 0, 10_000, words.rate),
         ("notice in days", draft.notice_days, 7, 90, str),
         ("smallest loan", draft.min_usd6, 0, draft.amount_usd6, price),
@@ -105,7 +105,7 @@ async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     text = (
         f"You call the loan, of which {price(position.debt_usd6)} are owed. Unless it is repaid, an"
         f" auction starts at {utc(now + terms.notice_days * SECONDS_A_DAY)}, at"
-        f" {price(terms.start_usd6_per_share)} a share."
+        f" {price(terms.start_usd6_per_share)} per share."
     )
     for offer in context.book.open_offers(now):
         is_own = (offer.terms.maker, offer.terms.cluster_id) == (context.account, loan.cluster_id)

@@ -57,7 +57,7 @@ def view(code: str, **options: Any) -> None:
 @application.command()
 @click.argument("code")
 @attestation_options
-@click.option("--add-wallet", is_flag=True, help="Allow a further wallet of an investor.")
+@click.option("--add-wallet", is_flag=True, help="Admit another wallet for an existing investor.")
 @click.option("--reinstate", is_flag=True, help="Allow an investor or wallet that was revoked.")
 @_service_options
 def approve(

@@ -32,7 +32,10 @@ attestation_options = option_group(
         help="The provider's secret. The same salt and reference give the same investor id.",
     ),
     click.option(
-        "--country", type=click.IntRange(1, 999), required=True, help="ISO 3166-1 number, as 528."
+        "--country",
+        type=click.IntRange(1, 999),
+        required=True,
+        help="ISO 3166-1 number, such as 528.",
     ),
     click.option(
         "--class",
