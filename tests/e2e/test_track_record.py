@@ -105,18 +105,19 @@ def check_yields(aged, visitor):
         per_day = sum(day.holders_usd6 for day in aged.days[twin][-30:]) / 30
         bps = per_day * 365 * 10_000 / (SUPPLY[symbol] * ASK * USD)
         assert cluster.income_per_day_usd6 == pytest.approx(per_day, rel=tolerance)
-        assert cluster.yield_bps == pytest.approx(bps, rel=tolerance)
-        assert "unpaid-hours" not in [notice.kind for notice in cluster.notices]
+        assert cluster.recent_yield_bps == pytest.approx(bps, rel=tolerance)
+        assert "unpaid-hours" not in [notice.subkind for notice in cluster.notices]
 
         visitor.rest(f"/clusters/{symbol}/payers")
         rest = visitor.rest(f"/clusters/{symbol}/yield")
-        assert int(rest["measured"]["yieldBps"]) == cluster.yield_bps
+        assert int(rest["recentYieldBps"]) == cluster.recent_yield_bps
         assert int(rest["incomePerDayUsd6"]) == cluster.income_per_day_usd6
-        page = visitor.page(f"/cluster/{cluster.id}", f"Annual yield {yearly(cluster.yield_bps)}")
+        shown = f"Annual yield {yearly(cluster.recent_yield_bps)}"
+        page = visitor.page(f"/cluster/{cluster.id}", shown)
         assert f"income per day {dollars(cluster.income_per_day_usd6)}" in page
         assert "Unpaid" not in page
     table = visitor.command("cluster view INV")
-    assert f"annual yield {listed['INV'].yield_bps / 100:.2f} %" in table
+    assert f"annual yield {listed['INV'].recent_yield_bps / 100:.2f} %" in table
     assert table.count("Income not checked") == 1
     visitor.page("/cluster/3", "30 billion tokens reported in 30 days to")
 

@@ -95,13 +95,16 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
         assert HOSTILE_NAME not in html
 
 
-async def test_yield__no_index__has_the_same_period(place):
+async def test_yield__no_index__measures_the_whole_period_and_shows_30_days(place):
     async with visiting(place.record.deployment) as site:
-        measured = (await site.get("/v1/clusters/1/yield")).json()["measured"]
+        rest = (await site.get("/v1/clusters/1/yield")).json()
 
-    assert (measured["until"] - measured["since"]) // DAY == 30
+    measured = rest["measured"]
+    assert (measured["until"] - measured["since"]) // DAY == 40
+    assert int(measured["incomeUsd6"]) == place.scenario.system.waterfall.state(1).holdersAssigned
     *_, last = place.scenario.system.waterfall.IncomeDistributed.range(0, chain.blocks.height + 1)
-    assert int(measured["incomeUsd6"]) == last.holdersUsd6
+    bps = last.holdersUsd6 * 365 * 10_000 // (30 * int(measured["valueUsd6"]))
+    assert int(rest["recentYieldBps"]) == bps
 
 
 async def test_portfolio__income_and_payments__are_the_same_everywhere(place, site):

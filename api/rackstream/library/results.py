@@ -159,11 +159,13 @@ class Result(Model):
 
 class Cluster(Row, ListedCluster):
     """A cluster with its market data. The ask is None if the sell offers total less than $1,000.
-    The bid is None if the buy offers total less than $1,000."""
+    The bid is None if the buy offers total less than $1,000. `yield_bps` covers the whole time
+    since going live. Pages and tables show `recent_yield_bps`, which covers 30 days."""
 
     ask_usd6: int | None
     bid_usd6: int | None
     yield_bps: int | None
+    recent_yield_bps: int | None = None
     income_per_day_usd6: int | None = None
     recent_utilisation_bps: int | None = None
     notices: list[ListedNotice]

@@ -179,7 +179,9 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
 def test_until__finished_year__is_its_last_second():
     late = replace(STATEMENT, block_at=STATEMENT.block_at.replace(year=2029))
 
-    assert to_json(late)["until"] == "2026-12-31T23:59:59+01:00"
+    assert late.until.isoformat() == "2026-12-31T23:59:59+01:00"
+    assert to_json(late)["lastDay"] == "2026-12-31"
+    assert to_json(late)["until"] == late.block_at.isoformat()
 
 
 @pytest.mark.parametrize(

@@ -118,6 +118,11 @@ class Notice:
 
     @property
     def code(self) -> str:
+        """The kind in JSON. Both warnings of the income check have the same one."""
+        return "unpaid-hours" if self.kind is Kind.UNCHECKED_INCOME else self.subkind
+
+    @property
+    def subkind(self) -> str:
         return self.kind.name.lower().replace("_", "-")
 
     @property
@@ -127,7 +132,7 @@ class Notice:
     @property
     def id(self) -> str:
         """An id that stays the same for as long as the notice applies."""
-        return f"{self.cluster_id or 0}-{self.code}-{self.key}".removesuffix("-")
+        return f"{self.cluster_id or 0}-{self.subkind}-{self.key}".removesuffix("-")
 
     @property
     def title(self) -> str:

@@ -16,6 +16,7 @@ from rackstream.schemas import AnswerBlock, Model, Row
 class ListedNotice(Row):
     id: str = Field(description="Stays the same for as long as the notice applies.")
     kind: str = Field(description="Such as `late-loan`. Later releases can add kinds.")
+    subkind: str = Field(description="`kind`, or a special case of it: `unchecked-income`.")
     weight: Literal["info", "warning", "alert"]
     cluster_id: int | None = Field(description="Null if it concerns the wallet in all clusters.")
     title: str

@@ -126,10 +126,12 @@ def _fields(
 ) -> dict[str, Any]:
     from rackstream.features.notices.schemas import ListedProtection, listed_notices
 
+    lifetime = priced.assigned_yield(is_lifetime=True)
     return {
         "askUsd6": priced.quotes.ask_usd6,
         "bidUsd6": priced.quotes.bid_usd6,
-        "yieldBps": priced.share_yield and priced.share_yield.bps,
+        "yieldBps": lifetime and lifetime.bps,
+        "recentYieldBps": priced.recent_yield_bps,
         "incomePerDayUsd6": priced.income_per_day_usd6,
         "notices": listed_notices(notices),
         "protections": [ListedProtection.from_record(check) for check in protections],

@@ -38,11 +38,13 @@ class HolderIncome:
 
     Attributes:
         lasting_usd6: The part that counts for the yield: without related parties and prepayments.
+        assigned_usd6: What the waterfall assigned in the last 30 days. It is never accrued.
         last_paid_at: If the income is accrued, the hour of the latest payment from outside.
     """
 
     usd6: int
     lasting_usd6: int
+    assigned_usd6: int
     seconds: int
     until: int
     last_paid_at: int | None = None
@@ -71,7 +73,7 @@ async def read_holder_income(
     is also unknown without `loans`, or if the node omits distributions."""
     now = reading.block.time
     if not _is_operating(cluster):
-        return HolderIncome(usd6=0, lasting_usd6=0, seconds=0, until=now)
+        return HolderIncome(usd6=0, lasting_usd6=0, assigned_usd6=0, seconds=0, until=now)
     if payers is None:
         return None
     income = payers.income
@@ -84,15 +86,16 @@ async def read_holder_income(
             assigned = await _recently_assigned(loans.distributions(cluster.id), reading.block)
         except MissingEvents:
             return None
+        usd6 = assigned["holdersUsd6"]
         earned = income.customers_rate_usd6 + income.outside_rate_usd6
         if abs(income.outside_rate_usd6 - income.outside_paid_usd6) * BPS > earned * _TOLERANCE_BPS:
             debts = await loans.loans(reading, cluster.id)
             lenders_usd6 = _debt_service_up(debts, now) if debts else assigned["tranchesUsd6"]
-            return _accrued(cluster, payers, earned - lenders_usd6)
-        usd6 = assigned["holdersUsd6"]
+            return _accrued(cluster, payers, earned - lenders_usd6, assigned_usd6=usd6)
     return HolderIncome(
         usd6=usd6,
         lasting_usd6=max(usd6 - income.excluded_usd6, 0),
+        assigned_usd6=usd6,
         seconds=min(age, PERIOD_SECONDS),
         until=now,
     )
@@ -123,7 +126,9 @@ def _debt_service_up(debts: LoansReading, now: int) -> int:
     return usd6
 
 
-def _accrued(cluster: ClusterReading, payers: Payers, after_debt_usd6: int) -> HolderIncome:
+def _accrued(
+    cluster: ClusterReading, payers: Payers, after_debt_usd6: int, *, assigned_usd6: int
+) -> HolderIncome:
     income = payers.income
     spec = cluster.spec
     reserve_usd6 = cluster.income.reserve_assigned - cluster.income.reserve_drawn
@@ -136,6 +141,7 @@ def _accrued(cluster: ClusterReading, payers: Payers, after_debt_usd6: int) -> H
     return HolderIncome(
         usd6=after_reserve(surplus_usd6 + income.related_usd6),
         lasting_usd6=after_reserve(surplus_usd6),
+        assigned_usd6=assigned_usd6,
         seconds=PERIOD_SECONDS,
         until=income.outside_until * EPOCH_SECONDS,
         last_paid_at=income.outside_last_paid and income.outside_last_paid * EPOCH_SECONDS,

@@ -33,6 +33,7 @@ from rackstream.features.trades.schemas import (
     yield_answer,
 )
 from rackstream.features.trades.yields import PricedCluster, read_prices
+from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.api import AfterQuery, BeforeQuery, ClusterIdPath, LimitQuery
 from rackstream.kit.web.fields import parse_dollars, parse_price, parse_shares
 from rackstream.kit.web.routes import Routes
@@ -200,12 +201,13 @@ async def get_trades(
 @routes.api("/v1/clusters/{id}/yield", "Get a share's price and yield", 404)
 async def get_yield(request: Request, cluster_id: ClusterIdPath) -> YieldAnswer:
     """Returns a share's price and yield. The yield is the holders' income of the last 30 days,
-    scaled to a year and divided by the price of all shares. For a younger cluster, or on a server
-    without a database, the period begins when the cluster went live."""
+    scaled to a year and divided by the price of all shares. For a younger cluster, the period
+    begins when it went live. Prefer `recentYieldBps`: `measured` does not accrue invoices, and on a
+    server without a database it always covers the whole time since going live."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     priced = await priced_cluster(site, reading, reading.known(cluster_id))
-    return yield_answer(reading.block, priced)
+    return yield_answer(reading.block, priced, is_lifetime=site.find(IndexQueries) is None)
 
 
 def _planner(request: Request) -> TradePlanner:

@@ -67,7 +67,7 @@ class MeasuredYield(Model):
     since: int
     until: int
     is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
-    income_usd6: BigInteger = Field(description="All holders' income for this period.")
+    income_usd6: BigInteger = Field(description="Assigned to all holders in this period.")
     value_usd6: BigInteger = Field(description="All shares at `priceUsd6`.")
     yield_bps: BigInteger = Field(description="Yearly yield, rounded down.")
     write_off_bps: BigInteger | None = Field(
@@ -81,6 +81,7 @@ class YieldAnswer(Model):
     ask_usd6: BigInteger | None = Field(description="The price at which anyone can buy $1,000.")
     bid_usd6: BigInteger | None = Field(description="The price at which anyone can sell $1,000.")
     price_usd6: BigInteger | None = Field(description="The price of the yield: `askUsd6`.")
+    recent_yield_bps: BigInteger | None = Field(description="The yield that pages show.")
     income_per_day_usd6: BigInteger | None = Field(description="All holders' 30-day average.")
     last_paid_at: int | None = Field(
         description="The latest invoice or prepayment, if the income is accrued from those."
@@ -90,8 +91,8 @@ class YieldAnswer(Model):
     )
 
 
-def yield_answer(block: Block, priced: PricedCluster) -> YieldAnswer:
-    found = priced.share_yield
+def yield_answer(block: Block, priced: PricedCluster, *, is_lifetime: bool) -> YieldAnswer:
+    found = priced.assigned_yield(is_lifetime=is_lifetime)
     return YieldAnswer.from_record(
         priced,
         priced.quotes,

@@ -98,18 +98,46 @@ class PricedCluster:
     def share_yield(self) -> ShareYield | None:
         return self.yield_at(self.price_usd6)
 
+    @property
+    def recent_yield_bps(self) -> int | None:
+        return self.share_yield.bps if self.share_yield else None
+
+    def assigned_yield(self, *, is_lifetime: bool) -> ShareYield | None:
+        """The yield of what the waterfall assigned, since going live or in the last 30 days. It is
+        the JSON field `yieldBps`. People see `share_yield`."""
+        reading = self.cluster.reading
+        now = self.cluster.now
+        if self.income is None:
+            return None
+        if is_lifetime or self.holders is None:
+            usd6 = reading.income.holders_assigned
+            seconds = operating_seconds(reading, now)
+        else:
+            usd6 = self.holders.assigned_usd6
+            seconds = self.holders.seconds
+        lasting_usd6 = max(usd6 - self.income.excluded_usd6, 0)
+        return self._yield_of(lasting_usd6, self.price_usd6, seconds=seconds, until=now)
+
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
         """The yield at a share price. None without a price, or in the cluster's first hour."""
+        holders = self.holders
+        if holders is None:
+            return None
+        return self._yield_of(
+            holders.lasting_usd6, price_usd6, seconds=holders.seconds, until=holders.until
+        )
+
+    def _yield_of(
+        self, income_usd6: int, price_usd6: int | None, *, seconds: int, until: int
+    ) -> ShareYield | None:
         reading = self.cluster.reading
         age = operating_seconds(reading, self.cluster.now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):
             return None
-        if self.holders is None:
-            return None
         return ShareYield(
-            income_usd6=self.holders.lasting_usd6,
-            seconds=self.holders.seconds,
-            until=self.holders.until,
+            income_usd6=income_usd6,
+            seconds=seconds,
+            until=until,
             supply=reading.share.supply,
             price_usd6=price_usd6,
             life_left_seconds=reading.spec.depreciation_life_seconds - age,
