@@ -35,7 +35,8 @@ def add_arguments(parser: ArgumentParser) -> None:
         "--list",
         type=Path,
         metavar="FILE",
-        help="list the GPUs in a file: a UUID or serial number a line, or `nvidia-smi -L`'s output",
+        help="list the GPUs in a file: one UUID or serial number per line, or `nvidia-smi -L`'s"
+        " output",
     )
     parser.add_argument("--selector", default="", help="labels that choose the GPUs in Prometheus")
     parser.add_argument("--token-file", type=Path, help="a file with a token for Prometheus")

@@ -13,7 +13,7 @@ import click
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, json_option
 
-gpu = Noun("gpu", "Check that GPUs exist, by the reports that their chips sign.")
+gpu = Noun("gpu", "Check that GPUs exist, using the reports that their chips sign.")
 
 _MAX_FILE_BYTES: Final = 256_000_000
 """The maximum size of a file, in bytes. It is enough for about 20,000 chips."""

@@ -52,7 +52,7 @@ _file_option: Final = click.option(
     default="operator",
     show_default=True,
     help="An operator runs GPUs. A founder runs a platform's pages, keeper and admissions. A node"
-    " is a further machine of the cluster --cluster.",
+    " is an additional machine of the cluster --cluster.",
 )
 @click.option(
     "--cluster",
@@ -272,7 +272,7 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
 def status(path: Path, is_json: bool) -> None:
     """Show this machine's services, GPUs, URLs, node, gas, reports, duties, disk and backup.
 
-    Each problem comes with its remedy. Exits with status 1 if there is a problem. For the
+    Each problem comes with a suggested fix. Exits with status 1 if there is a problem. For the
     contracts, see `rackstream platform status`.
     """
     import asyncio

@@ -358,7 +358,7 @@ class InvestingVerbs:
 
     @keywords()
     def cure(self, cluster_id: ClusterName, *, pay_rest: bool = False) -> Order:
-        """Pay a late loan with the cluster's own waiting money, and end its forced auction.
+        """Pay a late loan from the cluster's pending funds, and end its forced auction.
 
         With `pay_rest`, you pay what is still missing. You do not get it back. If money is moved
         first, `send` then raises NewTerms: print the order for the exact amount, and send it again.

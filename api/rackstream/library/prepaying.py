@@ -55,7 +55,7 @@ class PrepayingVerbs:
             ref: Such as an invoice's number. It becomes public. Your account pays it only once,
                 also across `pay` and imports.
             start: The start of the period, in UTC. Default: now.
-            refund_to: Gets the unearned rest if the cluster is sold. Default: you, unless you have
+            refund_to: Gets the unearned part if the cluster is sold. Default: you, unless you have
                 a role in the cluster.
             no_refund: After a sale, the cluster keeps the rest.
             again: Pay even if this looks like an earlier payment.

@@ -61,7 +61,7 @@ def watch(
     state: Path | None,
     **chain: str | None,
 ) -> None:
-    """Send each new notice and duty of these accounts, and remind before deadlines.
+    """Send these accounts' new notices and duties as messages, with deadline reminders.
 
     It needs no key, and sends no transaction.
     """

@@ -89,7 +89,7 @@ def notes(result: DemoResult) -> Iterator[str]:
             f" {dollars(funding.holders_refunded_usd6)} back, and nothing was lent."
         )
     if result.end.wholesale:
-        yield "Gateway requests were really sent. Wholesale tokens are computed from busy time."
+        yield "Gateway requests are real. Wholesale tokens are computed from busy time."
     if market := result.end.market:
         yield (
             f"Lessees were refunded {dollars(market.refunded_usd6)} for outages of"

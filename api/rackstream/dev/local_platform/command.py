@@ -50,7 +50,7 @@ def _holders(
     type=click.Path(file_okay=False, path_type=Path),
     default=Path("out/local"),
     show_default=True,
-    help="Keeps the chain. The next start resumes it.",
+    help="The folder that stores the chain, so that the next start can resume it.",
 )
 @click.option(
     "--port",

@@ -21,7 +21,7 @@ def _names() -> str:
 
 
 @click.command(
-    help="Show what years of rent, loans and defaults bring to holders, lenders and operator."
+    help="Simulate years of rent, loans and defaults, and show what each party earns."
     f"\n\n\b\n{_names()}\n\nA file with your own numbers can take the place of NAME: a path that"
     " ends in .toml (docs/scenario.md)."
 )

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _CURE_ROUNDS: Final = 7
 """A cure moves money, pays up to four loans, ends the auction, and reports the result."""
 
-auction = Noun("auction", "Bid for a whole cluster, or have one in default sold.")
+auction = Noun("auction", "Bid for a whole cluster, or force the sale of one in default.")
 
 
 @auction.reads("view")
@@ -99,7 +99,7 @@ async def close(run: Run, cluster_id: int) -> None:
     help="Pay what is still missing from your own account. You do not get it back.",
 )
 async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> None:
-    """Pay a late loan with the cluster's own waiting money, and end its forced auction.
+    """Pay a late loan from the cluster's pending funds, and end its forced auction.
 
     This distributes unsettled rent, due prepayments, stuck payments and undistributed income. It
     costs only gas. If a default remains, the command says how much is missing.

@@ -28,7 +28,11 @@ def describe_stage(sale: Sale, now: int) -> str:
         return "The auction was not closed in time. Anybody can end it, which frees the bid."
     if stage is Stage.CURED:
         return "The enforced default is cured. Anybody can end the auction, which frees the bid."
-    reason = "Lenders enforce a default." if lot.facility else "The cluster is sold by consent."
+    reason = (
+        "Lenders are enforcing a default."
+        if lot.facility
+        else "The cluster is being sold by consent."
+    )
     if stage is Stage.BIDDING:
         return f"{reason} Bidding ends {utc(lot.ends_at)}."
     return f"{reason} Bidding has ended. It must close by {utc(lot.ends_at + CLOSING_SECONDS)}."

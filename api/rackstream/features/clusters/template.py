@@ -33,7 +33,7 @@ def cluster_lines(
     count_line = [] if manifest else [line("gpuCount", count)]
     return [
         *heading,
-        line("name", name, "of the share; it can never change"),
+        line("name", name, "the share's name; it can never change"),
         line("symbol", "RACK1", "at most 11 characters; it can never change"),
         line("authorisedShares", max(dollars // 100, 1), "the most that can ever be issued"),
         *manifest_line,
@@ -44,13 +44,13 @@ def cluster_lines(
         line("gpuModel", model.name),
         *count_line,
         line("region", "unnamed", "where the GPUs are, such as eu-north-1"),
-        line("maxPower", f"{model.max_watts} W", "of one GPU; more is never paid for"),
+        line("maxPower", f"{model.max_watts} W", "per GPU; power above this is not paid for"),
         line("idlePower", f"{model.idle_watts} W"),
         line("pue", 1.3, "power of the data centre / power of its GPUs"),
         line("tariff", "$0.10/kWh", "the operator gets this for measured energy"),
         line("contractedRate", PER_GPU_HOUR.show(rent_usd6 // 10), "and this for all other costs"),
         line("pricePaid", f"${dollars:,}", "for all the hardware"),
-        line("life", "5 years", "over which it is written off"),
+        line("life", "5 years", "the depreciation period"),
         line("reserveShare", "10%", "of income after costs, kept to replace hardware"),
         line(
             "reserveTarget", f"${dollars // RESERVE_PARTS:,}", "until the reserve holds this much"
@@ -58,7 +58,7 @@ def cluster_lines(
         "",
         "# For the outlook of what a share earns. An offering publishes it with its terms.",
         f"[{prefix}forecast]",
-        line("price", PER_GPU_HOUR.show(rent_usd6), "what a sold hour brings"),
+        line("price", PER_GPU_HOUR.show(rent_usd6), "rent per GPU-hour sold"),
         line("utilisation", "70%", "of the hours are sold"),
     ]
 
@@ -70,7 +70,7 @@ def offering_lines(model: GpuModel, count: int, today: date) -> list[str]:
     return [
         "",
         "[offering]",
-        line("price", "$100", "of a share"),
+        line("price", "$100", "per share"),
         line("softCap", shares - loan, "with fewer shares sold, everybody is refunded"),
         line("hardCap", shares),
         line("closesAt", str(today + timedelta(days=60)), "end of subscriptions, in UTC"),
@@ -86,7 +86,7 @@ def offering_lines(model: GpuModel, count: int, today: date) -> list[str]:
         "[[loans]]",
         line("rank", 1, "1 is repaid first"),
         line("maxPrincipal", f"${loan * 100:,}"),
-        line("maxRate", "12%", "a year"),
+        line("maxRate", "12%", "per year"),
         line("shortestTerm", "36 periods", "of 30 days; no payment is higher than over this term"),
         line("refinanceable", True, "a later loan can replace it"),
     ]

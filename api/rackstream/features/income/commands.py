@@ -366,7 +366,7 @@ async def distribute(run: Run, cluster_id: int) -> None:
 
 @income.sends("withdraw-costs", signer="the cluster's operator")
 @cluster_argument
-@click.option("--payee", type=Wallet(), help="Who receives the money. Default: the operator.")
+@click.option("--payee", type=Wallet(), help="The recipient. Default: the operator.")
 async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> None:
     """Withdraw the money set aside for a cluster's running cost. Only final hours are paid."""
     from rackstream.features.income.plans.waterfall import plan_cost_withdrawal

@@ -71,7 +71,8 @@ def warn_bonds(cluster_id: ClusterId, bonds: Bonds) -> Iterator[Notice]:
     if count := len(bonds.unbonded):
         text = (
             f"The bond of {count} of the {len(bonds.members)} reporters is lost. Until the oracle"
-            " admin replaces them, they count for the quorum, and false metrics cost them nothing."
+            " admin replaces them, they count towards the quorum, and false metrics cost them"
+            " nothing."
         )
         action = Action("See the reporters", f"/cluster/{cluster_id}", "rackstream reporter list")
         yield Notice(Kind.UNBONDED, WARNING, cluster_id, text, action, key=count)

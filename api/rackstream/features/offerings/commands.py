@@ -102,7 +102,9 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
     "--shares", type=click.IntRange(*WHOLE_SHARES), required=True, help="Number of whole shares."
 )
 @click.option(
-    "--investor", type=Wallet(), help="Who gets the shares and any refund. Default: the payer."
+    "--investor",
+    type=Wallet(),
+    help="The recipient of the shares and any refund. Default: the payer.",
 )
 @click.option(
     "--in-all",
@@ -205,12 +207,13 @@ async def refund(
 @click.option(
     "--sponsor",
     type=Wallet(),
-    help="Fixes the terms. Default: the cluster’s sponsor; for a new cluster, the signer.",
+    help="The account that finalises the terms. Default: the cluster’s sponsor; for a new cluster,"
+    " the signer.",
 )
 @click.option(
     "--trustee",
     type=Wallet(),
-    help="Acts for the holders. Default: the cluster’s trustee; for a new cluster, the signer.",
+    help="The holders’ trustee. Default: the cluster’s trustee; for a new cluster, the signer.",
 )
 @click.option("--beyond-income", is_flag=True, help="Allow loans that the forecast cannot service.")
 async def create(

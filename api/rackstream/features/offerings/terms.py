@@ -24,8 +24,8 @@ _NO_EXTENSION: Final = "No lock-up can be extended once shares are issued."
 _WEEK_EPOCHS: Final = 7 * 24
 _VOTES: Final = (
     "Holders can replace sponsor and operator. Holders of 1 % can propose. Shares that are"
-    " delegated within 3 days vote, except those of sponsor, operator and related parties. A yes is"
-    " more votes for than against, with 20 % of all shares for it or abstaining."
+    " delegated within 3 days vote, except those of sponsor, operator and related parties. A"
+    " proposal needs more votes for than against, with 20 % of all shares for it or abstaining."
 )
 
 
@@ -137,7 +137,7 @@ class TermSheet:
                 " paid"
             )
         else:
-            on_order = "Nothing leaves the escrow on order. The supplier is paid"
+            on_order = "No advance is paid. The supplier is paid"
         yield Term(
             "Escrow",
             f"{on_order} as GPUs pass a test of {counted(self.charter.testEpochs, 'hour')}. The"
@@ -198,9 +198,9 @@ class TermSheet:
         charter = self.charter
         tariff = spec.tariff_usd6_per_kwh
         rate = spec.contracted_rate_usd6_per_gpu_hour
-        hour = "an available GPU-hour" if self.pays_available_only else "a GPU-hour"
+        hour = "per available GPU-hour" if self.pays_available_only else "per GPU-hour"
         if self.has_vote:
-            beyond = "More needs the holders’ vote"
+            beyond = "Anything higher needs the holders’ vote"
         else:
             beyond = "Sponsor and trustee together can go beyond that"
         max_tariff = max(tariff, charter.maxTariffUsd6PerKwh)

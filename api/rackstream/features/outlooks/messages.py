@@ -50,8 +50,8 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
             rows[f"A million {kind} tokens break even at"] = partial(token_break_even, kind)
         income = _token_price(outlook.income_per_million_tokens_usd6)
         cost = _token_price(outlook.cost_per_million_tokens_usd6)
-        rows["Income of a million tokens today"] = lambda _: income
-        rows["Running cost of a million tokens"] = lambda _: cost
+        rows["Income per million tokens today"] = lambda _: income
+        rows["Running cost per million tokens"] = lambda _: cost
     if outlook.deal.debts:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
         rows["A loan defaults in"] = lambda case: month(case.default_month)

@@ -43,7 +43,7 @@ async def services(run: Run) -> None:
     "--cluster",
     "cluster_id",
     type=CLUSTER_ID,
-    help="URL is this cluster's gateway. Default: it is your page for applying.",
+    help="URL is this cluster's gateway. Default: URL is your application page.",
 )
 async def announce(run: Run, url: str, cluster_id: int | None) -> None:
     """Sign the URL of a gateway or a KYC application page, and add it to the platform file.

@@ -159,7 +159,9 @@ async def lost_key(run: Run, wallet: Address) -> None:
     help="Skip offers that exceed book value by more than this.",
 )
 @click.option(
-    "--name", default="", help="Makes it a new purchase, if you bought this amount before."
+    "--name",
+    default="",
+    help="A name for this purchase. Use a new one to spend the same amount again.",
 )
 async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name: str) -> None:
     """Spread an amount of dollars over the shares of several clusters, buying from open offers.

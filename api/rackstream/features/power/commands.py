@@ -66,7 +66,7 @@ def _hour_option(
 
 bill_options = option_group(
     click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
-    click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),
+    click.option("--unit", help="The price unit, such as USD/MWh or ct/kWh, if the file omits it."),
     click.option("--usd-rate", type=SixDecimals(), help="Dollars per unit of its currency."),
     layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
     click.option("--surcharge", type=SixDecimals(), help="Fees and taxes, in dollars per kWh."),

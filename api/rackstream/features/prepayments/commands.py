@@ -36,8 +36,8 @@ __all__ = ["income"]
 @click.option(
     "--refund-to",
     type=Wallet(),
-    help="Gets the unearned rest if the cluster is sold. Default: you, unless you have a role in"
-    " the cluster.",
+    help="The account that gets the unearned part if the cluster is sold. Default: you, unless you"
+    " have a role in the cluster.",
 )
 @click.option("--no-refund", is_flag=True, help="After a sale, the cluster keeps the rest.")
 @again_option

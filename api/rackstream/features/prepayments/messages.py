@@ -36,7 +36,7 @@ def describe_prepaid(prepaid: Prepaid) -> list[str]:
         sentences.append(f"If the cluster is sold or retired, {_after_a_sale(prepaid)}.")
     if prepaid.due_usd6 >= CENT:
         due = dollars(prepaid.due_usd6)
-        sentences.append(f"{due} of prepaid revenue is earned, and waits to be released.")
+        sentences.append(f"{due} of prepaid revenue is earned, and is awaiting release.")
     return sentences
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 share_loan = Noun("share-loan", "Borrow or lend against shares.")
 
 _borrower_option = click.option("--borrower", type=Wallet(), required=True, help="The borrower.")
-_own_option = click.option("--borrower", type=Wallet(), help="The borrower. Default: your own.")
+_own_option = click.option("--borrower", type=Wallet(), help="The borrower. Default: you.")
 _hours_option = click.option(
     "--hours",
     type=click.IntRange(1, 720),

@@ -121,7 +121,7 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
     units = units_of(takes)
     usd6 = cost_of(takes)
     return (
-        f"In all you {verb} {share_count(units)} for"
+        f"In total you {verb} {share_count(units)} for"
         f" {cents(usd6)}, at an average of {_average(units, usd6)} per share."
     )
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 CHOICES: Final = ("for", "against", "abstain")
 
-vote = Noun("vote", "Vote with your shares: replace operator or sponsor, and answer changes.")
+vote = Noun("vote", "Vote with your shares: replace the operator or sponsor, and approve changes.")
 
 _proposal_argument = click.argument("proposal")
 
@@ -65,7 +65,7 @@ async def waiting(run: Run, owner: Address | None) -> None:
 
 @vote.sends("delegate", signer="the holder")
 @cluster_argument
-@click.option("--to", type=Wallet(), help="Who votes with your shares. Default: you.")
+@click.option("--to", type=Wallet(), help="The account that votes with your shares. Default: you.")
 async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
     """Delegate your votes, by default to yourself. Only shares that were delegated before voting on
     a proposal opens can vote on it."""

@@ -32,7 +32,7 @@ from rackstream.types import BPS, Address, ClusterId
 _YEAR: Final = 365 * SECONDS_A_DAY
 
 _NO_CHANGE: Final = "No payment changes."
-_AUCTION: Final = "The price is the first bid of an auction of 30 days, which any higher bid wins."
+_AUCTION: Final = "The price is the first bid in a 30-day auction, which any higher bid wins."
 
 _ALONE: Final[Mapping[CallKind | None, str]] = {
     CallKind.REPLACE_SPONSOR: "This takes 14 days after the vote. Nobody else can block it.",
@@ -121,7 +121,7 @@ class DecisionReader:
             if kind in _PASSED_IN_SILENCE:
                 rule += f" {_NO_IS_SILENCE}"
         else:
-            effect = f"If the call is made all the same: {effect}"
+            effect = f"If the call is made anyway: {effect}"
             rule = "An objection counts for 120 days. Lenders in default can overrule some."
         return Decision(title, words.details, call, effect=effect, rule=rule, objects=not agrees)
 
@@ -245,9 +245,9 @@ class DecisionReader:
 def _rule_of(kind: CallKind | None, agrees: bool) -> str:
     """Describe who else must agree to a kind of call, under the rules since release 0.5.0."""
     if not agrees:
-        return "This withdraws an earlier yes, and has no other effect."
+        return "This withdraws an earlier approval, and has no other effect."
     if kind is CallKind.CANCEL_TRANSFERS:
-        return "This takes effect directly after the vote. Nobody else can block it."
+        return "This takes effect right after the vote. Nobody else can block it."
     if kind in _ALONE or kind is CallKind.REPLACE_TRANSFER_AGENT:
         return _ALONE[CallKind.REPLACE_SPONSOR]
     if kind in WITHOUT_HOLDERS:

@@ -192,7 +192,7 @@ def test_wind_up__offices_and_holders_agree__opens_an_auction(
     assert re.search(r"price is \$100,986.00, .* \$100,986.3.* 30 days of bidding", refusal)
 
     said = terminal.run(f"{sale} 150000", trustee)
-    assert "first bid of an auction" in said.stderr
+    assert "first bid in a 30-day auction" in said.stderr
     (call,) = ids_in(said.stdout)
     assert terminal.ok(f"consent approve 1 {call}", issuer).endswith("waits for the holders\n")
     holders_answer(terminal, lent, agreed=False)

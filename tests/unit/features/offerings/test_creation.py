@@ -250,4 +250,4 @@ def test_finalize__refinanceable_loan__has_a_spare_directly_behind_it(
     terms = " ".join(terminal.ok("offering view 2").split())
     assert "Loan 2, kept to refinance loan 1: at most $100,000.00" in terms
     assert "Loan 3: at most $50,000.00" in terms
-    assert "an available GPU-hour" in terms
+    assert "per available GPU-hour" in terms

@@ -133,7 +133,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     # A quarter more for each GPU-hour of a year, on 1,500 shares.
     assert f"${spec['gpuCount'] * 8_760 / 4 / 1_500:,.2f} per share more" in raised["effect"]
     assert sold["title"].startswith("Object to this: Wind up")
-    assert "first bid of an auction" in sold["effect"]
+    assert "first bid in a 30-day auction" in sold["effect"]
     assert "holders $149,999." in sold["effect"]
     assert "$99.99 per share" in sold["effect"]
 

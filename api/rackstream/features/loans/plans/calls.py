@@ -65,7 +65,7 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         if others := [member for member in await members_of(platform, role) if member != account]:
             details.append(f"In addition to: {', '.join(others)}")
     if call.arguments("Vehicle", "windUp") is not None and await governance_of(vehicle):
-        details.append("The price is the first bid of an auction of 30 days. The highest bid wins.")
+        details.append("The price is the first bid in a 30-day auction. The highest bid wins.")
     if (opening := call.arguments("Facility", "open")) and not await governance_of(vehicle):
         _, _, lend_until, *_ = opening[0]
         if lend_until - await platform.now() > _LONG_LENDING_SECONDS:

@@ -42,7 +42,7 @@ async def list_pledges(run: Run, owner: Address | None) -> None:
     "--until", type=UtcTime(), help="Expiry in UTC. Default: until the taker releases them."
 )
 @click.option("--assign", type=SHARES, help="Number of these shares whose income goes to --payee.")
-@click.option("--payee", type=Wallet(), help="Who receives the assigned income.")
+@click.option("--payee", type=Wallet(), help="The recipient of the assigned income.")
 @again_option
 async def create(
     run: Run,
