@@ -11,6 +11,7 @@ from rackstream.domain.payments.prices import Price
 from rackstream.errors import InvalidInput, Oversized
 from rackstream.fleet.model_servers import Report, Software
 from rackstream.gateway.inference.content.images import parse_image
+from rackstream.gateway.inference.image_check import MAX_PROBES
 from rackstream.gateway.inference.request import MAX_TEXT_BYTES, Endpoint, InferenceRequest
 from rackstream.gateway.inference.upstream import UpstreamAnswered
 from tests.support.images import encoded, image_part
@@ -241,3 +242,25 @@ async def test_serve__a_note_makes_room_in_the_context__the_paid_limit_applies_a
 
     assert b"word" in await gateway.ask(messages=history, max_tokens=20)
     assert server.asked[-1].get("max_tokens") == 20
+
+
+@simulated
+async def test_serve__many_unreadable_images__probes_are_limited_and_a_retry_continues():
+    image_counts = []
+
+    def refusal(asked):
+        if count := str(asked).count("image/webp"):
+            image_counts.append(count)
+            return 400, "Failed to load image"
+        return None
+
+    gateway = await vision_gateway(Server(refusal=refusal))
+    files = [encoded(Image.new("RGB", (64, 64 + n)), "WEBP") for n in range(MAX_PROBES + 4)]
+    parts = [image_part(CHAT, file) for file in files]
+    history = [said("user", parts), HELLO, said("user", "Go on.")]
+
+    with pytest.raises(UpstreamAnswered, match="Failed to load"):
+        await gateway.ask(messages=history)
+
+    assert image_counts == [MAX_PROBES + 4, *[1] * MAX_PROBES, 4]
+    assert b"word" in await gateway.ask(messages=history)

@@ -18,6 +18,9 @@ from rackstream.gateway.inference.content.images import Image
 from rackstream.gateway.inference.fleet import ServedModel
 from rackstream.gateway.inference.upstream import Upstreams
 
+MAX_PROBES: Final = 16
+"""The limit for one request, over all its attempts. Nobody pays for probes."""
+
 _MAX_REMEMBERED: Final = 10_000
 _ABOUT_IMAGES: Final = re.compile(r"image|png|jpe?g|gif|webp|process inputs", re.IGNORECASE)
 
@@ -28,12 +31,12 @@ def blames_image(code: str, message: str) -> bool:
 
 
 class ImageCheck:
-    """Remembers checksums of readable images, because testing those takes GPU time, and each turn
-    of a conversation sends them again."""
+    """Remembers its verdicts by checksum, because each turn of a conversation sends the same images
+    again. A request that has used up its probes therefore gets further when it is repeated."""
 
     def __init__(self, upstreams: Upstreams) -> None:
         self._upstreams = upstreams
-        self._readable: OrderedDict[int, None] = OrderedDict()
+        self._unreadable: OrderedDict[int, bool] = OrderedDict()
 
     async def leave_out_unreadable(
         self, served: ServedModel, attachments: Attachments, salt: str | None
@@ -42,22 +45,31 @@ class ImageCheck:
         for one in the current turn, or UpstreamUnavailable."""
         newest_first = attachments.images[::-1]
         for attached in newest_first:
-            if await self._is_unreadable(served, attached.image, salt):
+            checksum = hash((served.upstream.url, served.upstream_model, salt, attached.image.url))
+            is_unreadable = self._unreadable.get(checksum)
+            if is_unreadable is None and attachments.probes < MAX_PROBES:
+                attachments.probes += 1
+                is_unreadable = await self._is_unreadable(served, attached.image, salt)
+            if is_unreadable is not None:
+                self._remember(checksum, is_unreadable=is_unreadable)
+            if is_unreadable:
                 attachments.leave_out(attached)
         return len(attachments.images) < len(newest_first)
 
-    async def _is_unreadable(self, served: ServedModel, image: Image, salt: str | None) -> bool:
-        checksum = hash((served.upstream.url, served.upstream_model, salt, image.url))
-        if checksum in self._readable:
-            self._readable.move_to_end(checksum)
-            return False
+    def _remember(self, checksum: int, *, is_unreadable: bool) -> None:
+        self._unreadable[checksum] = is_unreadable
+        self._unreadable.move_to_end(checksum)
+        if len(self._unreadable) > _MAX_REMEMBERED:
+            self._unreadable.popitem(last=False)
+
+    async def _is_unreadable(
+        self, served: ServedModel, image: Image, salt: str | None
+    ) -> bool | None:
+        """Send the image alone. Return None if the server fails for another reason."""
         messages = [{"role": "user", "content": [image.part, {"type": "text", "text": "a"}]}]
         path, question = probe(Kind.CHAT, served.upstream_model, messages=messages, cache_salt=salt)
         status, body = await self._upstreams.read(served.upstream, path, question)
         if status == HTTPStatus.OK:
-            self._readable[checksum] = None
-            if len(self._readable) > _MAX_REMEMBERED:
-                self._readable.popitem(last=False)
             return False
         error = request_error(status, body) or suspected_error(status, body)
-        return error is not None and blames_image(error.code, error.message)
+        return True if error and blames_image(error.code, error.message) else None

@@ -34,13 +34,15 @@ class AttachedImage:
 @dataclass(slots=True)
 class Attachments:
     """The attachments of one request. `ignored` has the types of those that became notes, and
-    `ignored_fields` the names of the fields that were removed from text parts."""
+    `ignored_fields` the names of the fields that were removed from text parts. `probes` counts the
+    images that were sent to a server alone, to test them."""
 
     reads_images: Callable[[], bool]
     image_tokens: int = 0
     images: list[AttachedImage] = field(default_factory=list)
     ignored: list[str] = field(default_factory=list)
     ignored_fields: list[str] = field(default_factory=list)
+    probes: int = 0
     _images: int = 0
 
     def resolve(self, messages: list[Fields]) -> None:
