@@ -28,6 +28,7 @@ from rackstream.features.portfolios.investor_book import Investments, InvestorBo
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
+from rackstream.features.share_loans.reader.share_value import ShareValueReader
 from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.caches import Turns, cached
 from rackstream.types import Address, ClusterId
@@ -109,7 +110,10 @@ class AccountReader:
         self.platform = platform
         self.notices = NoticeReader(platform, payers)
         self.trades = TradeCache(platform)
-        self.share_loans = ShareLoanCache(platform, self.trades.reader)
+        values = ShareValueReader(
+            platform, self.trades.reader, payers=self.notices.payers, loans=self.notices.loans
+        )
+        self.share_loans = ShareLoanCache(platform, values)
         self.leases = self.notices.leases
         offering = self.notices.offerings.reader.contract
         self._book = None if offering is None else InvestorBook(offering, first_block(platform))

@@ -36,6 +36,7 @@ _hours_option = click.option(
 async def list_loans(run: Run, cluster_id: int) -> None:
     """List the loan offers and open loans that have a cluster's shares as collateral."""
     from rackstream.chain.contracts import ZERO_ADDRESS
+    from rackstream.features.income.reader import newest_block
     from rackstream.features.share_loans import schemas, tables
 
     await run.platform.cluster(cluster_id)
@@ -46,7 +47,8 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     offers = await reader.funded(posted, context.moment.at)
     loans = list(book.open_loans(cluster_id))
     positions = await reader.positions(loans, context.moment)
-    value = await reader.values.read(ClusterId(cluster_id), await run.platform.client.block())
+    reading = await newest_block(run.platform)
+    value = await reader.values.read(ClusterId(cluster_id), reading.block)
     document = {
         "offers": [schemas.listed_offer(offer) for offer in offers],
         "shareLoans": [schemas.listed_loan(position) for position in positions],
@@ -61,7 +63,8 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     else:
         parts.append(f"Cluster {cluster_id} has no open loans.")
     if value:
-        parts.append(tables.value_table(value))
+        per_day_usd6 = await reader.values.income_per_day_down(reading, cluster_id)
+        parts.append(tables.value_table(value, per_day_usd6))
     run.show(document, *parts)
 
 

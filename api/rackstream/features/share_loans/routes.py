@@ -82,11 +82,12 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
     cache = site.get(ShareLoanCache)
     block = reading.block
     known = reading.known(parse_id(cluster_id))
-    cluster, offering, offers, value = await asyncio.gather(
+    cluster, offering, offers, value, per_day_usd6 = await asyncio.gather(
         cluster_page(reading, known),
         site.get(OfferingCache).offering(reading, known),
         cache.offers_in(block, known),
         cache.value(block, known),
+        cache.reader.values.income_per_day_down(reading, known),
     )
     loans = await cache.open_loans_in(block, known)
     return site.page(
@@ -98,6 +99,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         loans=await cache.positions(block, loans[:ROWS]),
         loan_count=len(loans),
         value=value,
+        per_day_usd6=per_day_usd6,
         warnings=refund_warnings(offering),
         offering=offering,
         start_multiple=START_MULTIPLE,

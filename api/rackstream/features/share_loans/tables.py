@@ -54,12 +54,12 @@ def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
     return table
 
 
-def value_table(value: ShareValue) -> Table:
+def value_table(value: ShareValue, per_day_usd6: int | None) -> Table:
     table = table_of("One share", "measure", "dollars")
     trade = value.last_trade
     last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
     table.add_row("last trade of $1,000 or more", last)
-    table.add_row("30 days’ income, at today’s rate", price(value.month_usd6))
+    table.add_row("income per day", "–" if per_day_usd6 is None else price(per_day_usd6))
     table.add_row("book value", price(value.book_usd6))
     return table
 

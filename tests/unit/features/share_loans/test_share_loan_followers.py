@@ -10,6 +10,7 @@ from prometheus_client import generate_latest
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
+from rackstream.features.income.reader import newest_block
 from rackstream.features.share_loans.reader.share_value import ShareValueReader
 from rackstream.features.share_loans.tasks import ShareLoanTasks
 from tests.support.keeper import send_tasks, task_context
@@ -98,7 +99,7 @@ def test_due__lender_is_no_longer_blocked__pays_it(place, keep):
     assert (keep(), keep()) == (["pay-lender"], [])
 
 
-def test_read__value_of_a_share__follows_stream_hardware_and_trades(place, wait, client):
+def test_read__value_of_a_share__follows_income_hardware_and_trades(place, wait, client):
     _, sale = place.post(place.ada)
     place.approve_all(place.ben)
     place.market.take(sale, 100 * SHARE, sender=place.ben)
@@ -108,17 +109,20 @@ def test_read__value_of_a_share__follows_stream_hardware_and_trades(place, wait,
     place.coin.approve(waterfall, 40_000 * USD, sender=issuer)
     waterfall.receiveIncome(1, 40_000 * USD, 0, bytes(32), sender=issuer)
     waterfall.distribute(1, sender=issuer)
-    block, before = wait(client.block()), place.share.earnedUsd6(place.cy)
+    pass_days(3)
+    platform = Platform(client, place.record.deployment)
+    reading = wait(newest_block(platform))
+    block = reading.block
+    values = ShareValueReader(platform)
 
-    value = wait(ShareValueReader(Platform(client, place.record.deployment)).read(1, block))
+    value = wait(values.read(1, block))
+    per_day_usd6 = wait(values.income_per_day_down(reading, 1))
 
-    pass_days(0.5)
-    seconds = chain.blocks.head.timestamp - block.time
-    earned = (place.share.earnedUsd6(place.cy) - before) / 900
-    assert value.month_usd6 == pytest.approx(earned * 30 * DAY / seconds, rel=1e-3)
     assert value.last_trade.price_usd6 == 30_400_000
     spec = default_spec()
     age = block.time - place.scenario.system.registry.epochRange(1).firstEpoch * 3_600
     life = spec["depreciationLifeSeconds"]
     equity = spec["pricePaidUsd6"] * (life - age) // life + waterfall.state(1).reserveAssigned
     assert value.book_usd6 == equity // 1_900
+    # The stream has ended, as it does between two invoices.
+    assert per_day_usd6 == waterfall.state(1).holdersAssigned * DAY // age // 1_900 > 0

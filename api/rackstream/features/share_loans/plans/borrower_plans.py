@@ -8,6 +8,7 @@ from typing import Any, Final
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.errors import NotFound
+from rackstream.features.income.reader import newest_block
 from rackstream.features.offerings.delivery_risks import read_share_warnings
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId
@@ -16,7 +17,7 @@ from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.trades.messages import describe_rule, share_count
 from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
-from rackstream.formatting import UNIT, dollars, price, shares, utc
+from rackstream.formatting import dollars, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365
@@ -103,17 +104,20 @@ async def _outlook(
     units: int,
 ) -> str:
     """Describe how the shares' income compares with the interest, and the risks of an auction."""
-    client = context.contract.client
     terms = offer.terms
-    value = await context.reader.values.read(loan.cluster_id, await client.block())
-    assert value is not None, "the borrower has shares"
     held = units + await share.balance_of(await context.contract.wallet_of(loan))
-    income = held * value.month_usd6 // UNIT
-    interest = amount_usd6 * terms.rate_bps * 30 // _YEAR_BPS_DAYS
-    text = (
-        f" At today’s rate the shares earn {dollars(income)} in 30 days, and the interest is"
-        f" {dollars(interest)}."
-    )
+    reading = await newest_block(context.platform)
+    value = await context.reader.values.read(loan.cluster_id, reading.block)
+    assert value is not None, "the borrower has shares"
+    per_day = await context.reader.values.income_per_day_down(reading, loan.cluster_id, held)
+    interest = dollars(amount_usd6 * terms.rate_bps * 30 // _YEAR_BPS_DAYS)
+    if per_day is None:
+        text = f" The interest is {interest} in 30 days. The shares’ income cannot be read now."
+    else:
+        text = (
+            f" At their average income per day, the shares earn {dollars(30 * per_day)} in 30 days,"
+            f" and the interest is {interest}."
+        )
     min_holding, *_ = await context.platform.identity.read("limitsOf", share.address)
     if min_holding:
         text += (

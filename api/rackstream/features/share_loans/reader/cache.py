@@ -24,8 +24,8 @@ from rackstream.features.share_loans.reader.positions import (
     LoanPosition,
     ShareLoanReader,
 )
-from rackstream.features.share_loans.reader.share_value import ShareValue
-from rackstream.features.trades.reader import REAL_USD6, ShareOfferReader
+from rackstream.features.share_loans.reader.share_value import ShareValue, ShareValueReader
+from rackstream.features.trades.reader import REAL_USD6
 from rackstream.kit.caches import BLOCKS_KEPT, Turns, cached, in_time
 from rackstream.types import Address, ClusterId
 
@@ -60,8 +60,8 @@ class ShareLoanCache:
     the errors of `ChainClient.request`.
     """
 
-    def __init__(self, platform: Platform, market: ShareOfferReader) -> None:
-        self.reader = ShareLoanReader(platform, market)
+    def __init__(self, platform: Platform, values: ShareValueReader) -> None:
+        self.reader = ShareLoanReader(platform, values)
         self._turns = Turns()
 
     @cached(BLOCKS_KEPT)

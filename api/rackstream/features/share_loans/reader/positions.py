@@ -26,7 +26,6 @@ from rackstream.features.share_loans.reader.book import (
     ShareLoanBook,
 )
 from rackstream.features.share_loans.reader.share_value import ShareValueReader
-from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.formatting import UNIT
 from rackstream.types import Address
 
@@ -109,8 +108,8 @@ class ShareLoanReader:
     Its methods raise Unavailable or ChainError.
     """
 
-    def __init__(self, platform: Platform, market: ShareOfferReader | None = None) -> None:
-        self.values = ShareValueReader(platform, market)
+    def __init__(self, platform: Platform, values: ShareValueReader | None = None) -> None:
+        self.values = values or ShareValueReader(platform)
         self._platform = platform
         self.contract = platform.find(ShareLoans)
         self._books: FollowedBook[ShareLoanBook] | None = None

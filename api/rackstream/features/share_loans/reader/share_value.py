@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import (
-    RATE_SCALE,
     Block,
     Cluster,
     ClusterSpec,
@@ -17,9 +16,13 @@ from rackstream.chain.views import (
 )
 from rackstream.domain.revenue.debt_service import hardware_value_down
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.sources import PayerReader
+from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoanReader, LoansReading
+from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.reader import ShareOfferReader, ShareTrade
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import UNIT
 from rackstream.types import ClusterId, Epoch
 
 
@@ -29,19 +32,25 @@ class ShareValue:
 
     Attributes:
         last_trade: The newest trade of at least REAL_USD6. Smaller trades do not set a price.
-        month_usd6: The share's income over 30 days, at the current payout rate.
         book_usd6: The book value; see `book_value_down`.
     """
 
     last_trade: ShareTrade | None
-    month_usd6: int
     book_usd6: int
 
 
 class ShareValueReader:
     """Reads estimates of a share's value. Raises Unavailable or ChainError."""
 
-    def __init__(self, platform: Platform, offers: ShareOfferReader | None = None) -> None:
+    def __init__(
+        self,
+        platform: Platform,
+        offers: ShareOfferReader | None = None,
+        payers: PayerReader | None = None,
+        loans: LoanCache | None = None,
+    ) -> None:
+        self._payers = payers or PayerReader(platform)
+        self._loans = loans or LoanCache(platform)
         self._client = platform.client
         self._offers = offers or ShareOfferReader(platform)
         self._facilities = LoanReader(platform)
@@ -55,9 +64,8 @@ class ShareValueReader:
         if cluster.share is None:
             return None
         share = ClusterShare(self._client, cluster.share)
-        supply, stream, last_trade, (spec, _), income, loans = await asyncio.gather(
+        supply, last_trade, (spec, _), income, loans = await asyncio.gather(
             share.total_supply(block=at),
-            share.stream_state(block=at),
             self._offers.last_real_trade(cluster_id, at),
             self._registry.spec_at(cluster_id, epoch_at(block.time), block=at),
             self._waterfall.state(cluster_id, block=at),
@@ -65,9 +73,21 @@ class ShareValueReader:
         )
         if not supply:
             return None
-        month = stream.rate_per_second * 30 * SECONDS_A_DAY * UNIT // (RATE_SCALE * supply)
         book_usd6 = book_value_down(cluster, spec, income, loans, supply, block.time)
-        return ShareValue(last_trade, month, book_usd6)
+        return ShareValue(last_trade, book_usd6)
+
+    async def income_per_day_down(
+        self, reading: BlockReader, cluster_id: int, units: int = UNIT
+    ) -> int | None:
+        """Return these units' part of the cluster's income per day; None if that is unknown."""
+        cluster = await reading.cluster(cluster_id)
+        if not (cluster.share and cluster.share.supply):
+            return None
+        payers = await self._payers.find(reading, cluster_id)
+        income = await self._payers.unless_slow(
+            "income per day", read_holder_income(reading, cluster, payers, self._loans)
+        )
+        return income.per_day_usd6 * units // cluster.share.supply if income else None
 
 
 def book_value_down(
