@@ -154,7 +154,7 @@ class BooksReader:
         self._platform = platform
         self._loans = loans
         self._start = platform.block_of("ClusterRegistry")
-        self._followed: dict[tuple[Address, int | None], FollowedEvents] = {}
+        self._followed: dict[tuple[Address, int | None, str], FollowedEvents] = {}
 
     async def read(self, reading: BlockReader, cluster_id: ClusterId) -> Books:
         """Raises UnknownCluster, Unavailable or ChainError."""
@@ -184,6 +184,17 @@ class BooksReader:
             ],
         )
 
+    async def loan(self, address: Address, block: int) -> tuple[int, list[Dated]]:
+        """Read a loan's rate, and its payouts, repayments and transfers in their order."""
+        facility = Facility(self._platform.client, address)
+        state, turnover, transfers = await asyncio.gather(
+            facility.loan(block=block),
+            self._events(self._turnover(address), block),
+            self._events(totals.share_supply(facility, self._start), block),
+        )
+        events = merge(turnover, transfers, key=lambda dated: dated.event.position)
+        return state.terms.rate_bps, list(events)
+
     def _turnover(self, loan: Address) -> totals.Total:
         facility = Facility(self._platform.client, loan)
 
@@ -201,7 +212,7 @@ class BooksReader:
         )
 
     async def _events(self, total: totals.Total, block: int) -> list[Dated]:
-        key = total.contract.address, total.cluster_id
+        key = total.contract.address, total.cluster_id, total.what
         return await _dated(self._followed.setdefault(key, FollowedEvents.of(total)), block)
 
 

@@ -19,8 +19,9 @@ from typing import NamedTuple
 
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.holdings.transfers import LoanTransfers, is_dust
 from rackstream.features.portfolios.holdings.worth import Basis
-from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
@@ -106,7 +107,7 @@ class Position:
     @property
     def paid_back_bps(self) -> int | None:
         """Income and returned money, as a part of what was paid. None if the cost is unknown."""
-        if not (self.is_cost_known and self.paid_usd6):
+        if not (self.paid_usd6 and is_dust(self.transferred_usd6, self.paid_usd6)):
             return None
         return (self.income_usd6 + self.returned_usd6) * BPS // self.paid_usd6
 
@@ -139,16 +140,6 @@ class Position:
     def gain_usd6(self) -> int | None:
         """The gain at book value, or None if the position's cost is unknown."""
         return self.known_gain_usd6 if self.is_cost_known else None
-
-    def without_transfers(self, bought: int, transferred: int) -> Position:
-        """Return a copy whose gain leaves out the transferred part of a loan, pro rata.
-        `transferred` is the number of vault shares received, less the number sent away."""
-        got = self.book_usd6 + self.income_usd6 + self.returned_usd6
-        if transferred > 0:
-            usd6 = got * transferred // (bought + transferred)
-        else:
-            usd6 = -(self.paid_usd6 * min(-transferred, bought) // (bought or 1))
-        return replace(self, is_cost_known=not transferred, transferred_usd6=usd6)
 
     @property
     def bid_gain_usd6(self) -> int | None:
@@ -199,44 +190,59 @@ class Default(NamedTuple):
         return 0
 
 
-def value_loans(
-    account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
-) -> Position:
-    """Value an account's loans to one cluster. After it retires, only its reserve repays them."""
-    loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
-    lent = [
+def loans_in(
+    account: AccountReading, cluster_id: ClusterId
+) -> tuple[list[LentReading], list[LedgerEntry]]:
+    """Return an account's parts of a cluster's loans, and its deposits into them."""
+    deposits = [
         entry
         for entry in account.entries
         if entry.cluster_id == cluster_id and entry.kind == EntryKind.LOAN
     ]
-    paid = -sum(entry.usd6 for entry in lent)
+    return [loan for loan in account.loans if loan.cluster_id == cluster_id], deposits
+
+
+def value_loans(
+    account: AccountReading,
+    cluster_id: ClusterId,
+    default: Default | None,
+    *,
+    transfers: Mapping[LentReading, LoanTransfers],
+    is_retired: bool,
+) -> Position:
+    """Value an account's loans to one cluster. After it retires, only its reserve repays them."""
+
+    def worth_down(loan: LentReading) -> int:
+        if default:
+            return default.covered_down(loan, default.book_usd6)
+        return 0 if is_retired else loan.owed_usd6
+
+    loans, deposits = loans_in(account, cluster_id)
+    paid = -sum(entry.usd6 for entry in deposits)
     owed = sum(loan.owed_usd6 for loan in loans)
     received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
-    bought = sum(entry.units for entry in lent)
-    transferred = sum(loan.vault_shares for loan in loans) - bought
-    notes = []
-    if transferred:
-        interest = 0
-        notes.append("The gain excludes the part that was transferred.")
-    else:
+    transferred = sum(
+        moved.excluded_down(loan, worth_down(loan)) for loan, moved in transfers.items()
+    )
+    notes = ["The gain excludes the part that was transferred."] if transfers else []
+    interest = 0
+    if is_dust(transferred, paid):
         # Payments cover interest first.
-        accrued = owed + received - paid
+        accrued = owed + received - paid - transferred
         interest = max(min(received, accrued), 0)
-    book = owed
+    book = sum(map(worth_down, loans))
     if is_retired:
-        book = sum(default.covered_down(loan, default.book_usd6) for loan in loans if default)
         if owed > book:
             notes.append(f"{dollars(owed - book)} stayed unpaid.")
         default = None
     bid = book
-    if default and book:
-        book = sum(default.covered_down(loan, default.book_usd6) for loan in loans)
+    if default and owed:
         bid = sum(default.covered_down(loan, default.bid_usd6) for loan in loans)
         notes.append(
             f"In default: of the {dollars(owed)} owed, the hardware’s book value covers"
             f" {dollars(book)}, and the bids for it {dollars(bid)}."
         )
-    position = Position(
+    return Position(
         kind=PositionKind.LOAN,
         cluster_id=cluster_id,
         paid_usd6=paid,
@@ -248,8 +254,9 @@ def value_loans(
         waiting_usd6=sum(loan.claimable_usd6 for loan in loans),
         is_in_default=bool(default and owed),
         basis=Basis.BOOK if default and book < owed else Basis.DUE,
+        is_cost_known=not transfers,
+        transferred_usd6=transferred,
     )
-    return position.without_transfers(bought, transferred)
 
 
 def value_support(account: AccountReading) -> Iterator[Position]:

@@ -235,7 +235,12 @@ class PortfolioReader:
         for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
             default = await (self._leftover if is_retired else self._default)(reading, cluster.id)
-            found.append(positions.value_loans(account, cluster.id, default, is_retired=is_retired))
+            transfers = await self._holdings.loan_transfers(account, cluster.id)
+            found.append(
+                positions.value_loans(
+                    account, cluster.id, default, transfers=transfers, is_retired=is_retired
+                )
+            )
         book = await self.accounts.share_loans.book(block)
         found += [*positions.value_borrowing(account), *positions.value_lending(account, book)]
         found += positions.value_support(account)

@@ -13,7 +13,7 @@ from rich.console import Console
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.loans.reader.loans import LentReading
-from rackstream.features.portfolios.positions import Default, Position, PositionKind
+from rackstream.features.portfolios.positions import Default
 from rackstream.kit.cli.tables import PIPE_COLUMNS
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
@@ -190,18 +190,13 @@ def test_gain__gift_of_dust__stays_also_after_the_sale(console, place):
     view = console["portfolio"](place.ben)
     assert view["total"]["gainUsd6"] is None
     assert view["total"]["knownGainUsd6"] == pytest.approx(before, abs=USD // 100)
+    assert view["total"]["paidBackBps"] == 0
+    (row,) = console["returns"](1, owner=place.ben)["rows"]
+    assert row["investedUsd6"] == 3_040 * USD
     note = "The gain excludes 0.000001 shares transferred in."
     assert note in view["positions"][0]["notes"]
     place.market.take(bid, 100 * SHARE + 1, sender=place.ben)
     assert console["portfolio"](place.ben)["total"]["knownGainUsd6"] == -140 * USD
-
-
-@pytest.mark.parametrize(("transferred", "book", "gain"), [(100, 2_400, 200), (-25, 900, 150)])
-def test_gain__large_transfer__is_that_of_the_other_shares(transferred, book, gain):
-    """100 shares were bought at 10, and are worth 12."""
-    position = Position(PositionKind.SHARES, 1, 1_000, 0, 0, book, 0)
-
-    assert position.without_transfers(100, transferred).known_gain_usd6 == gain
 
 
 def test_rent__in_the_console__is_in_the_portfolio(console, place, output):

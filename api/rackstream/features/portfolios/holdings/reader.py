@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.books import BooksReader
+from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.holdings.movements import Movement, MovementKind, movements_of
 from rackstream.features.portfolios.holdings.position import allotted_lot, trades_in
+from rackstream.features.portfolios.holdings.transfers import LoanTransfers, replay_transfers
 from rackstream.features.portfolios.holdings.worth import Holding, Lot, Prices
-from rackstream.features.portfolios.positions import held_units
+from rackstream.features.portfolios.positions import held_units, loans_in
 from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
@@ -42,6 +44,21 @@ class HoldingReader:
             # Transfers that cancel out have let the account sell shares before it bought them.
             return await self._replay(reading, account, cluster_id)
         return holding
+
+    async def loan_transfers(
+        self, account: AccountReading, cluster_id: ClusterId
+    ) -> dict[LentReading, LoanTransfers]:
+        """The result is empty if the account holds as many vault shares as it paid for."""
+        loans, deposits = loans_in(account, cluster_id)
+        if sum(lent.vault_shares for lent in loans) == sum(entry.units for entry in deposits):
+            return {}
+        transfers = {}
+        for lent in loans:
+            rate_bps, events = await self._books.loan(lent.loan, account.block.number)
+            transfers[lent] = replay_transfers(
+                account.owner, events, rate_bps=rate_bps, unbooked_usd6=lent.unbooked_usd6
+            )
+        return transfers
 
     async def _replay(
         self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId

@@ -71,11 +71,14 @@ class HolderFlows:
             )
             flows += await self._sale_proceeds(family, block)
         unpriced = list(_unpriced_units(moves, entries, family))
+        received = sum(max(units, 0) for units in unpriced)
+        arrived = sum(move.fields["value"] for move in moves if move.fields["to"] in family)
         is_paid_out = bool(account.proceeds_usd6.get(self._cluster_id))
         return Ledger(
             flows=sorted(flow for flow in flows if flow.usd6),
-            has_transfers_in=any(units > 0 for units in unpriced),
-            has_transfers_out=any(units < 0 for units in unpriced),
+            bought_units=arrived - received,
+            received_units=received,
+            sent_units=-sum(min(units, 0) for units in unpriced),
             is_open=held_units(account)[self._cluster_id] > 0 and not is_paid_out,
         )
 

@@ -8,6 +8,7 @@ from enum import StrEnum
 from functools import cached_property
 
 from rackstream.domain.revenue.rate_of_return import MIN_DAYS, CashFlow, irr_bps, is_long_enough
+from rackstream.features.portfolios.holdings.transfers import is_dust
 from rackstream.types import Address, ClusterId
 
 
@@ -21,13 +22,34 @@ class Ledger:
     """The cash flows of a holding, oldest first. A plain transfer has no price on chain.
 
     Attributes:
+        bought_units: All units that the account has ever paid for.
+        received_units, sent_units: All units that came or went without a price.
         is_open: Whether the account still holds anything.
     """
 
     flows: Sequence[CashFlow]
-    has_transfers_in: bool
-    has_transfers_out: bool
+    bought_units: int
+    received_units: int
+    sent_units: int
     is_open: bool
+
+    @property
+    def paid_usd6(self) -> int:
+        return -sum(min(flow.usd6, 0) for flow in self.flows)
+
+    @property
+    def has_transfers_in(self) -> bool:
+        return self._is_material(self.received_units)
+
+    @property
+    def has_transfers_out(self) -> bool:
+        return self._is_material(self.sent_units)
+
+    def _is_material(self, units: int) -> bool:
+        """Whether these units are more than dust, at the average cost of the bought ones."""
+        if self.bought_units <= 0:
+            return units > 0
+        return not is_dust(self.paid_usd6 * units // self.bought_units, self.paid_usd6)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +69,7 @@ class Investment:
     def invested_usd6(self) -> int | None:
         if self.ledger.has_transfers_in:
             return None
-        return -sum(min(flow.usd6, 0) for flow in self.ledger.flows)
+        return self.ledger.paid_usd6
 
     @property
     def received_usd6(self) -> int:

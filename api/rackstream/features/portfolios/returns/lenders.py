@@ -74,8 +74,9 @@ class LenderFlows:
                 raise MissingEvents(f"loan {self._facility.address}", what, computed, reported)
         return Ledger(
             flows=sorted([*replay.deposits, *replay.payments.values()]),
-            has_transfers_in=replay.has_transfers_in,
-            has_transfers_out=replay.has_transfers_out,
+            bought_units=replay.bought_units,
+            received_units=replay.received_units,
+            sent_units=replay.sent_units,
             is_open=any(part.owed_usd6 for part in parts),
         )
 
@@ -87,8 +88,9 @@ class _Replay:
         self.balances = dict.fromkeys(wallets, 0)
         self.deposits: list[CashFlow] = []
         self.payments: dict[int, CashFlow] = {}
-        self.has_transfers_in = False
-        self.has_transfers_out = False
+        self.bought_units = 0
+        self.received_units = 0
+        self.sent_units = 0
         self._earned = dict.fromkeys(wallets, 0)
         self._supply = 0
         self._remainder = 0
@@ -101,6 +103,7 @@ class _Replay:
         self._supply += fields["shares"]
         if fields["owner"] in self.balances:
             self.balances[fields["owner"]] += fields["shares"]
+            self.bought_units += fields["shares"]
             self.deposits.append(CashFlow(time, -fields["assets"]))
 
     def transfer(self, fields: Mapping[str, Any]) -> None:
@@ -109,8 +112,8 @@ class _Replay:
             if wallet in self.balances:
                 self.balances[wallet] += units
                 change += units
-        self.has_transfers_in |= change > 0
-        self.has_transfers_out |= change < 0
+        self.received_units += max(change, 0)
+        self.sent_units += max(-change, 0)
 
     def pay(self, time: int, usd6: int) -> None:
         before = self.received_usd6

@@ -171,7 +171,8 @@ def _replacements(shares: ShareLedger) -> dict[Address, Address]:
 def _merged(ledgers: Sequence[Ledger]) -> Ledger:
     return Ledger(
         flows=sorted(flow for ledger in ledgers for flow in ledger.flows),
-        has_transfers_in=any(ledger.has_transfers_in for ledger in ledgers),
-        has_transfers_out=any(ledger.has_transfers_out for ledger in ledgers),
+        bought_units=sum(ledger.bought_units for ledger in ledgers),
+        received_units=sum(ledger.received_units for ledger in ledgers),
+        sent_units=sum(ledger.sent_units for ledger in ledgers),
         is_open=any(ledger.is_open for ledger in ledgers),
     )

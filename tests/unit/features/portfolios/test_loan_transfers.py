@@ -1,0 +1,30 @@
+"""A transfer of a partly repaid loan changes nobody's gain."""
+
+import pytest
+
+from tests.support.owners import days_later, life, owned  # noqa: F401
+from tests.support.scenario import USD
+
+# ruff: noqa: F811
+
+
+def test_gain__loan_is_sent_away_and_back__stays(owned, terminal, relayer, holder, customer):
+    def gains():
+        views = (terminal.json(f"portfolio view {wallet}") for wallet in (relayer, holder))
+        return [int(view["total"]["currentGainUsd6"]) for view in views]
+
+    loan = owned.facility
+    days_later(20)
+    owned.earn(customer, 20_000 * USD)
+    loan.book(sender=relayer)
+    days_later(10)
+    owned.earn(customer, 20_000 * USD)
+    days_later(2)
+    half = loan.balanceOf(relayer) // 2
+    before = gains()
+    assert before[0] > 500 * USD
+
+    for sender, receiver in ((relayer, holder), (holder, relayer), (relayer, holder)):
+        loan.transfer(receiver, half, sender=sender)
+        # Interest and depreciation continue between the blocks.
+        assert gains() == pytest.approx(before, abs=USD)
