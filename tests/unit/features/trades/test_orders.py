@@ -9,6 +9,7 @@ from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS, PRICE, open_marketplace
 from tests.support.pages import visiting
 from tests.support.scenario import SHARE, USD
+from tests.support.share_loans import pass_days, stream_income
 
 
 @pytest.fixture(scope="module")
@@ -115,3 +116,18 @@ def test_prices__only_a_past_trade__are_not_shown(place, terminal):
     place.market.take(offer, 400 * SHARE, sender=place.ben)
 
     assert _prices(terminal) == [None, None]
+
+
+def test_view__income_ended_40_days_ago__only_the_lifetime_yield_counts_it(place, terminal):
+    stream_income(place, 40_000 * USD)
+    pass_days(38)
+    place.post(place.ada)
+
+    view = terminal.json("cluster view 1")
+
+    assigned = place.scenario.system.waterfall.state(1).holdersAssigned
+    first = place.scenario.system.registry.epochRange(1).firstEpoch
+    years = (view["block"]["time"] - first * 3_600) / (365 * 86_400)
+    bps = assigned / years / (1_900 * int(view["askUsd6"])) * 10_000
+    assert int(view["yieldBps"]) == int(bps) > 0
+    assert int(view["recentYieldBps"]) == 0
