@@ -146,6 +146,24 @@ def test_deal__of_10000_gpus_that_cannot_serve_two_loans__is_sold_by_enforcing_t
     assert_flows_explain_wallets_and_rates(platform)
 
 
+def test_sell_cluster__prepayment_serves_only_the_senior_loan__enforces_the_junior_one(platform):
+    loans = [loan(126_000, months=120), loan(11_000, lender=FUND, months=1)]
+    create(platform, loans=loans, spec={"life": "1 year"}).send()
+    platform.as_account(CAROL).prepay("SPV", 54_000, days=360).send()
+    platform.simulate("SPV", 80, rent=0)
+
+    too_low = refusal(platform, lambda: platform.sell_cluster("SPV", dollars=125_000))
+    assert "senior loans" in too_low.message
+    platform.advance(hours=1)
+    sale = platform.sell_cluster("SPV", dollars=too_low.limit // USD)
+
+    assert (sale.sold_by, sale.lenders_usd6) == ("default", too_low.limit)
+    assert 0 < sale.unpaid_debt_usd6 < 11_000 * USD
+    assert platform.prepayments("SPV")[0].refunded_usd6 > 25_000 * USD
+    assert "already sold" in run(platform, "auction cure 1 --yes")
+    assert_flows_explain_wallets_and_rates(platform)
+
+
 def test_deal__interrupted_after_every_transaction__continues_and_pays_once(platform, monkeypatch):
     class Interrupted(Exception):
         pass

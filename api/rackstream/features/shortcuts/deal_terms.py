@@ -58,8 +58,9 @@ class DealTerms:
 
     def require_lendable(self, life_seconds: int) -> None:
         """Raise Incoherent if the contracts would refuse this much debt."""
-        # The hardware depreciates during its acceptance test, which takes less than a day.
-        ratio = Fraction(MAX_LTV_BPS, BPS) * Fraction(life_seconds - SECONDS_A_DAY, life_seconds)
+        # The hardware depreciates during its acceptance test, and a dispute window of up to a day.
+        left_seconds = life_seconds - 2 * SECONDS_A_DAY
+        ratio = Fraction(MAX_LTV_BPS, BPS) * Fraction(left_seconds, life_seconds)
         max_usd6 = self.equity_usd6 * ratio // (1 - ratio) // UNIT * UNIT
         if self.debt_usd6 > max_usd6:
             raise Incoherent(

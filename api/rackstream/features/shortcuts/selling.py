@@ -137,6 +137,8 @@ class _Seller:
                 value=self.cluster_id,
             )
         self._require_same_price(sale.bids[0].amount_usd6)
+        refunds = (auctions.withdrawal(sale, bidder) for bidder in sale.refundable_usd6)
+        await self.parties.send(_BUYER, *refunds)
         *_, opening = await AuctionReader(self.platform).openings(sale.auction, block)
         is_enforced = opening.fields["facility"] != ZERO_ADDRESS
         return SoldBy.DEFAULT if is_enforced else SoldBy.VOTE, sale.division
@@ -150,9 +152,17 @@ class _Seller:
         day = self.days.days.get(self.cluster_id)
         route = await choose_route(self.platform, sale, self.price_usd6, day)
         if isinstance(route, ByDefault):
-            await self.days.wait_until(route.at)
-            await self.parties.act(route.agent, auctions.enforce, self.cluster_id, route.rank, 0)
-            return
+            await self._enforce(route)
+        else:
+            await self._wind_up(route, sale)
+
+    async def _enforce(self, route: ByDefault) -> None:
+        await self.days.wait_until(route.at)
+        bid_usd6 = route.first_bid_usd6
+        await self.parties.top_up(route.agent, bid_usd6)
+        await self.parties.act(route.agent, auctions.enforce, self.cluster_id, route.rank, bid_usd6)
+
+    async def _wind_up(self, route: ByVote, sale: Sale) -> None:
         vehicle = sale.vehicle
         terms = _BUYER, self.price_usd6, int(ProceedsKind.SALE), _TERMS_OF_SALE
         call = VehicleCall.to(vehicle, "windUp", *terms)
