@@ -115,6 +115,10 @@ async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> N
         await run.send(plan)
         if not plan.steps:
             return
+    run.warn(
+        "New money keeps arriving, so the cure may be incomplete. Check `rackstream auction view"
+        f" {cluster_id}`. `rackstream loan repay` pays a loan directly."
+    )
 
 
 @auction.sends("withdraw", signer="anybody; the money goes to the bidder or its payee")

@@ -6,6 +6,7 @@ The cluster's own waiting money is moved first. The payer is asked only for what
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.platform import Platform
@@ -18,6 +19,8 @@ from rackstream.features.loans.reader.loans import read_loans
 from rackstream.formatting import dollars
 from rackstream.option_names import switch
 from rackstream.types import Address, ClusterId
+
+_SOLD: Final = "The cluster is already sold, and no payment can undo that."
 
 
 async def cure(
@@ -57,6 +60,9 @@ async def cure(
             step, note=f"Loan {rank} is not in default." if rank else "No loan is in default."
         )
     usd6 = cure_usd6(defaulted[rank], block.time)
+    is_sold = bool(sale and sale.is_sold)
+    if is_sold and not pays_rest:
+        return Plan(note=_SOLD)
     if not pays_rest:
         return Plan(
             note=f"Loan {rank} is still in default. {dollars(usd6)} would end that for a day. To"
@@ -67,6 +73,11 @@ async def cure(
         f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
         " default again after a day."
     )
+    terms = [warning]
+    if is_sold:
+        terms.append(f"Warning: {_SOLD}")
+    if unmoved:
+        terms.append(f"Caution: {unmoved} It cannot be moved yet.")
     ended = "the default and the auction" if ends_auction else "this default"
     facts = [("It ends", ended)]
     plan = await repay(platform, payer, cluster_id, rank, usd6)
@@ -78,7 +89,7 @@ async def cure(
             plan = replace(plan, later=[expiry.text])
     return replace(
         plan,
-        terms=[warning, f"Caution: {unmoved} It cannot be moved yet."] if unmoved else [warning],
+        terms=terms,
         summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, facts),
     )
 

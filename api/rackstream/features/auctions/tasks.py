@@ -14,6 +14,7 @@ income is paused.
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
 from rackstream.chain.views import Block
 from rackstream.features.auctions.messages import describe_stage
@@ -24,6 +25,10 @@ from rackstream.features.offerings.tasks import for_each_offering
 from rackstream.formatting import price
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import ClusterId
+
+_MOVING_SECONDS: Final = 3_600
+"""The longest time that closing waits for money to be moved. The keeper delays each task at random,
+so their order alone would not put closing last."""
 
 
 class AuctionTasks(TaskFinder):
@@ -76,7 +81,8 @@ class AuctionTasks(TaskFinder):
             return moves
         step = ending(sale, block.time)
         verb = "close" if is_closing else "expire"
-        return [*moves, Task(f"{verb}-auction/{name}", step)] if step else moves
+        delay = _MOVING_SECONDS if moves else 0
+        return [*moves, Task(f"{verb}-auction/{name}", step, delay)] if step else moves
 
     async def _reason_to_wait(self, sale: Sale, *, has_moves: bool) -> str | None:
         if self._closes_any:

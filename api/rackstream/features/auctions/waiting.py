@@ -66,11 +66,11 @@ class WaitingMoney:
     def total_usd6(self) -> int:
         return self.movable_usd6 + self.recent_rent_usd6
 
-    def for_loans(self, arrears_usd6: Sequence[int], usd6: int) -> list[int]:
-        """Divide `usd6` of this money among loans with these arrears, the most senior first."""
+    def for_loans(self, claims_usd6: Sequence[int], usd6: int) -> list[int]:
+        """Divide `usd6` of this money among loans with these claims, the most senior first."""
         left_usd6 = max(usd6 - self.costs_usd6, 0)
         parts = []
-        for owed_usd6 in arrears_usd6:
+        for owed_usd6 in claims_usd6:
             parts.append(min(left_usd6, owed_usd6))
             left_usd6 -= parts[-1]
         return parts
@@ -105,7 +105,7 @@ class Waiting:
         )
 
     def _divided(self, loans: Sequence[LoanReading], usd6: int) -> list[int]:
-        return self.money.for_loans([loan.arrears_usd6 for loan in loans], usd6)
+        return self.money.for_loans([loan.claim_usd6 for loan in loans], usd6)
 
 
 @dataclass(slots=True)

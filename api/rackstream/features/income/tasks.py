@@ -31,6 +31,7 @@ class DistributionTasks(TaskFinder):
         self._interval_seconds = interval_seconds
         self._waterfall = self.platform.waterfall
         self._distributions: dict[ClusterId, _Distribution] = {}
+        self._all_released_at: dict[ClusterId, int] = {}
         self._distributed_at = context.gauge(
             "distributed_at_seconds",
             "Unix second of a cluster's last distribution of income, by whomever.",
@@ -59,10 +60,14 @@ class DistributionTasks(TaskFinder):
             self._distributions[cluster_id] = last
         self._undistributed.labels(cluster_id).set(state.undistributed)
         self._distributed_at.labels(cluster_id).set(last.at)
+        # Releases have a timer of their own, because others can distribute without releasing.
+        since = min(last.at, self._all_released_at.get(cluster_id, 0))
+        if now - since >= self._interval_seconds:
+            if release := await self._release(cluster_id):
+                return release
+            self._all_released_at[cluster_id] = now
         if now - last.at < self._interval_seconds:
             return None
-        if release := await self._release(cluster_id):
-            return release
         step = distribution_step(self.platform, cluster_id)
         # Reports release money from the escrow, so there can be work without new income.
         for_holders = await self.context.simulate(step)

@@ -56,7 +56,16 @@ def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
 def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(wait_with, keep):
     wait_with(prepaid=2_000)
 
-    assert keep(AuctionTasks)[0] == ["cure", "cure", "close-auction"]
+    delays = []
+
+    class Watched(AuctionTasks):
+        async def due(self):
+            tasks = await super().due()
+            delays.extend(task.after_seconds for task in tasks)
+            return tasks
+
+    assert keep(Watched)[0] == ["cure", "cure", "close-auction"]
+    assert delays == [0, 0, 3_600]
 
 
 def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(

@@ -173,6 +173,17 @@ def test_keeper__many_prepayments__releases_the_largest_first_then_distributes(
     assert released() == [False, True, True, True]
 
 
+def test_keeper__others_distribute_without_releasing__still_releases(
+    terminal, system, keep, customer
+):
+    terminal.ok(YEAR, customer)
+    days_later(1)
+    terminal.ok("income pay 1 --dollars 1", customer)
+    system.waterfall.distribute(1, sender=customer)
+
+    assert [keep(HOURLY)[0] for _ in range(2)] == [["release-prepaid"], []]
+
+
 def test_keeper__retired_cluster__refunds_the_customer_but_not_the_operator(
     terminal, system, keep, deployment, customer, operator, issuer, newcomer, deployer
 ):

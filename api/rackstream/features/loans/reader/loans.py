@@ -68,6 +68,11 @@ class LoanReading:
     """The debt above what the schedule allows now."""
 
     @property
+    def claim_usd6(self) -> int:
+        """The most that this loan would take from a distribution now."""
+        return self.debt_usd6 if self.state.is_swept else self.arrears_usd6
+
+    @property
     def late_days(self) -> int:
         """How late the loan is, in whole days. Less than a day is normal: interest falls due every
         second, but is paid only when income is distributed."""
@@ -145,9 +150,7 @@ class LoansReading:
     @property
     def claims_usd6(self) -> int:
         """The most that the loans would take from a distribution now."""
-        return sum(
-            loan.debt_usd6 if loan.state.is_swept else loan.arrears_usd6 for loan in self.loans
-        )
+        return sum(loan.claim_usd6 for loan in self.loans)
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
