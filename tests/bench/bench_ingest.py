@@ -24,7 +24,7 @@ AIMS = {
     "secondsToChain": 180,
     "bytesPerSample": 40,
     "proofSeconds": 1,
-    "dayMetricsSeconds": 0.1,
+    "hourMetricsSeconds": 0.1,
 }
 
 

@@ -1,5 +1,7 @@
 """`simulate` and `advance` on a folder of `rackstream.local`, beside a loop of `report_hour`."""
 
+import subprocess
+import sys
 import time
 
 import psutil
@@ -63,18 +65,24 @@ def memory_mb():
     return sum(part.memory_info().rss for part in (own, *own.children(recursive=True))) / 10**6
 
 
-def test_simulate__five_years_of_a_financed_cluster__cost_in_proportion():
+def run_years(years):
     loan = {"lender": "TEST::3", "dollars": 125_000, "rate": "11%", "months": 60}
     deal = {"holders": {"TEST::1": 750}, "share_price": 100, "loans": [loan]}
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        platform.create_cluster("SPV", "SPV", gpus=8, model="H100", **deal).send()
+        began = time.perf_counter()
+        platform.simulate(1, 365 * years, rent=2.10, **HOUR)
+        print(time.perf_counter() - began, memory_mb())
+
+
+def test_simulate__five_years_of_a_financed_cluster__cost_in_proportion():
     seconds = {}
     megabytes = {}
     for years in (1, 5):
-        with rackstream.local(quiet=True, long_run=True) as platform:
-            platform.create_cluster("SPV", "SPV", gpus=8, model="H100", **deal).send()
-            began = time.perf_counter()
-            platform.simulate(1, 365 * years, rent=2.10, **HOUR)
-            seconds[years] = time.perf_counter() - began
-            megabytes[years] = memory_mb()
+        # A program of its own, so that pytest and ape do not count towards the memory.
+        code = f"from tests.bench.bench_simulate import run_years; run_years({years})"
+        printed = subprocess.check_output([sys.executable, "-c", code])
+        seconds[years], megabytes[years] = map(float, printed.split())
 
     growth = seconds[5] / seconds[1]
     publish(

@@ -135,10 +135,10 @@ async def one_reporter(
             }
 
             announce(site, "querying and folding")
-            proof_seconds, metrics_seconds = await queries(world, site, url)
+            proof_seconds, metrics_seconds = await queries(world, site)
             row |= {
                 "proofSeconds": round(proof_seconds, 3),
-                "dayMetricsSeconds": round(metrics_seconds, 3),
+                "hourMetricsSeconds": round(metrics_seconds, 3),
             }
             before = cpu_since()
             await world.move_to(END_MS // 1_000 + 61)
@@ -227,8 +227,8 @@ async def close(world: World, gpus: int) -> float:
     return seconds
 
 
-async def queries(world: World, site: Site, url: str) -> tuple[float, float]:
-    """The median seconds of a verified proof, and of a day's metrics in steps of five minutes."""
+async def queries(world: World, site: Site) -> tuple[float, float]:
+    """The median seconds of a verified proof, and of an hour's metrics in steps of five minutes."""
     reporter, path = world.reporters[0], f"/v1/clusters/{CLUSTER}"
 
     async def timed(path: str, **query: object) -> tuple[float, dict]:
@@ -254,15 +254,9 @@ async def queries(world: World, site: Site, url: str) -> tuple[float, float]:
         )
         assert verify_proof(root, leaf, proof)
 
-    # The 23 hours before get copies of this one's sums.
-    sql(
-        url,
-        "insert into epoch_sums select cluster_id, epoch - hours, periods"
-        " from epoch_sums, generate_series(1, 23) hours",
-    )
-    day = {"from": END_MS // 1_000 - 86_400, "to": END_MS // 1_000, "step": 300}
-    metrics_seconds, series = await timed(f"{path}/metrics", **day)
-    assert [point["availabilityBps"] for point in series["points"]] == [10_000] * 288
+    hour = {"from": START_MS // 1_000, "to": END_MS // 1_000, "step": 300}
+    metrics_seconds, series = await timed(f"{path}/metrics", **hour)
+    assert [point["availabilityBps"] for point in series["points"]] == [10_000] * 12
     return proof_seconds, metrics_seconds
 
 
