@@ -192,8 +192,10 @@ def test_deal__interrupted_after_every_transaction__continues_and_pays_once(plat
 
     repeat(lambda: create(platform, **terms).send())
     assert create(platform, **terms).transactions == []
-    with pytest.raises(Conflict, match="other holders"):
-        create(platform, **terms | {"holders": {FOUNDER: 750}})
+    other_lender = loan(too_much.limit // USD, lender=FUND)
+    for change in ({"holders": {FOUNDER: 750}}, {"loans": [other_lender]}):
+        with pytest.raises(Conflict, match="other holders or loans"):
+            create(platform, **terms | change)
     repeat(lambda: platform.sell_cluster("SPV", dollars=200_000))
 
     assert len(interrupted) > 30

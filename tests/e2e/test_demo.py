@@ -54,7 +54,8 @@ def test_demo__long_outages__refunds_lessees_and_investors(start, tmp_path):
     assert said["market"]["refundedUsd6"] == PRICE_USD6
     assert said["incomeUsd6"]["leases"] == 3 * PRICE_USD6
     assert said["market"]["tradedUsd6"] == 3_375 * 10**6
-    assert broken_by_demo(demo.folder) == []
+    # This run has no wholesale customer. The next test checks that section.
+    assert [line for line in broken_by_demo(demo.folder) if ".wholesale" not in line] == []
     loan = said["shareLoan"]
     assert loan["paidToLenderUsd6"] - loan["borrowedUsd6"] == loan["interestUsd6"] > 0
     # The borrower's figures include its loan wallet, and it has its shares again.
@@ -87,6 +88,7 @@ def test_demo__wholesale__sells_each_busy_second_once(start, tmp_path, option, l
     busy = 5 * 3_600
     assert said["wholesale"]["tokens"] == {"in": busy * 4_800 - 10_000, "out": busy * 600 - 1_000}
     assert said["wholesale"]["invoices"] == 2
+    assert [line for line in broken_by_demo(demo.folder) if ".wholesale" in line] == []
     assert said["paidUsd6"] == {"inference": 5 * 3_888_000, "leases": leases_usd6}
     assert sum(said["paidUsd6"].values()) == sum(said["earnedUsd6"].values())
     assert sum(said["incomeUsd6"].values()) == said["waterfallUsd6"]["received"]

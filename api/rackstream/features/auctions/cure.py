@@ -101,6 +101,6 @@ def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: boo
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append("End the auction.")
-    title = f"Distribute the waiting money of cluster {cluster_id}"
+    title = f"Distribute the pending funds of cluster {cluster_id}"
     summary = Summary(title, waiting.moved_usd6, [("This step costs you", "only the network fee")])
     return Plan(waiting.steps, terms, later=later, summary=summary)

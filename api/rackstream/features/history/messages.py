@@ -13,7 +13,7 @@ from rackstream.types import EPOCH_SECONDS
 
 OUTAGES_SHOWN: Final = 3
 
-TIMING: Final = "Dollars count when they were paid. Rent counts when it was earned."
+TIMING: Final = "Income is shown when it was paid, and rent when it was earned."
 
 
 def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:

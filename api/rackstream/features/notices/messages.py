@@ -209,7 +209,7 @@ def _move_action(cluster_id: int, rank: int, waiting: Waiting) -> Action | None:
         return None
     command = f"rackstream auction cure {cluster_id} --loan {rank}"
     path = f"/cluster/{cluster_id}/loans"
-    return Action("Distribute the waiting money", path, command, f"cure/{rank}")
+    return Action("Distribute the pending funds", path, command, f"cure/{rank}")
 
 
 def warn_loans(reading: LoansReading, waiting: Waiting) -> Iterator[Notice]:

@@ -25,7 +25,7 @@ from rackstream.features.clusters.offering_terms import OfferingPlan, SaleTerms
 from rackstream.features.clusters.plans import go_live
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.plans import borrowing, consents, lending
-from rackstream.features.loans.reader.vehicles import facilities_of
+from rackstream.features.loans.reader.vehicles import facilities_of, lent_by
 from rackstream.features.offerings import plans as offerings
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.reader.offerings import read_loan_limits
@@ -124,6 +124,10 @@ class Financing:
         totals = await self._offering.totals_of(self.cluster_id)
         limits = await read_loan_limits(Vehicle(self._platform.client, totals.vehicle))
         has_same_loans = list(limits.values()) == [loan.limits for loan in terms.loans]
+        for address, loan in zip(limits, terms.loans, strict=False):
+            facility = Facility(self._platform.client, address)
+            lent_usd6 = (await facility.loan()).lent_usd6
+            has_same_loans &= await lent_by(self._platform, facility, loan.lender) == lent_usd6
         if subscribed != totals.subscribed_shares or not has_same_loans:
             message = f"cluster {self.cluster_id} already exists, with other holders or loans"
             raise Conflict(message, value=self.cluster_id)
