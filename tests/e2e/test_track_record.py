@@ -39,6 +39,9 @@ from tests.support.aged import (
 )
 from tests.support.pages import dollars_after, text_of
 
+# The first test also builds the platform.
+pytestmark = pytest.mark.timeout(1_800)
+
 
 class Visitor:
     """Reads an aged platform through its web server and its commands."""

@@ -32,7 +32,7 @@ async def advance(run: Run, days: float, hours: float, seconds: float, waits: bo
     """Move a local chain's clock forward. Hours without samples count as downtime."""
     from rackstream.features.shortcuts.fast_forward import FastForward, find_obstacle
     from rackstream.features.shortcuts.hours import catch_up
-    from rackstream.kit.local_node import move_clock, require_shortcuts
+    from rackstream.kit.local_node import is_fork, move_clock, require_shortcuts
 
     require_shortcuts(run.platform, "move its clock")
     skipped = days * SECONDS_A_DAY + hours * EPOCH_SECONDS + seconds
@@ -50,7 +50,8 @@ async def advance(run: Run, days: float, hours: float, seconds: float, waits: bo
             await forward.skip_to(now // EPOCH_SECONDS)
             await forward.wait_until_indexed()
     await move_clock(run.platform, now)
-    if waits:
+    # A long run keeps so few states that the reporter's blocks would drop the one being read next.
+    if waits or await is_fork(run.platform):
         await catch_up(run.platform, run.warn)
     run.say(f"The chain's clock shows {utc(now)}.", time=now)
 
