@@ -269,7 +269,8 @@ def column_sum(rows, symbol, column):
 
 
 def test_statement_command__a_finished_period__names_its_days(aged, visitor, tmp_path):
-    first, last = f"{aged.year}-07-01", f"{aged.year + 1}-01-31"
+    first = f"{aged.year}-07-01"
+    last = f"{aged.year + 1}-01-31"
     options = ["--account", DAN, "--from", first, "--to", last, "--out", tmp_path / "dan.csv"]
 
     done = run(

@@ -38,7 +38,7 @@ class HolderIncome:
 
     Attributes:
         lasting_usd6: The part that counts for the yield: without related parties and prepayments.
-        assigned_usd6: What the waterfall assigned in the last 30 days. It is never accrued.
+        assigned_usd6: The income that the waterfall assigned in the last 30 days, with no accrual.
         last_paid_at: If the income is accrued, the hour of the latest payment from outside.
     """
 

@@ -158,7 +158,8 @@ def test_keeper__many_prepayments__releases_the_largest_first_then_distributes(
 ):
     monkeypatch.setattr(wrapper, "BATCH", 2)
     monkeypatch.setattr(wrapper, "_PAGE", 2)
-    contract, now = system.prepayments, chain.pending_timestamp
+    contract = system.prepayments
+    now = chain.pending_timestamp
     system.stablecoin.approve(contract, 10**6 * USD, sender=customer)
     for number, dollars in enumerate([100, 3_600, 7_200, 360_000]):
         period = now, now + 360 * DAY

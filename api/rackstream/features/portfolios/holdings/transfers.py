@@ -31,7 +31,7 @@ class LoanTransfers:
     """One lender's transfers of one loan. Amounts are rounded down.
 
     Attributes:
-        sent_usd6: What the parts that it had funded were owed when it sent them away.
+        sent_usd6: The debt owed on vault shares that it had funded, when it transferred them.
         received_units: The received vault shares that it still holds.
         received_repaid_usd6: The repayments that it got for received vault shares.
     """

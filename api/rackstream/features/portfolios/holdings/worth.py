@@ -79,7 +79,7 @@ class Holding:
     Attributes:
         lots: The bought shares that are still held.
         received_units: The shares of unknown cost that are still held.
-        sold_usd6: What the sales of bought shares brought.
+        sold_usd6: The proceeds from selling bought shares.
         sent_usd6, sent_book_usd6: The worth and the book value of bought shares when they were
             sent away.
     """
