@@ -64,6 +64,7 @@ class Investment:
     value_usd6: int
     value_basis: str
     valued_at: int
+    is_in_default: bool = False
 
     @property
     def invested_usd6(self) -> int | None:

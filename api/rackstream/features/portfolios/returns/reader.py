@@ -158,6 +158,7 @@ class ReturnReader:
                 value_usd6=position.worth_usd6 if position else 0,
                 value_basis=position.basis if position else Basis.DUE,
                 valued_at=account.block.time,
+                is_in_default=position is not None and position.is_in_default,
             )
             found.append(investment)
         return found

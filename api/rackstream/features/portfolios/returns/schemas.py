@@ -26,6 +26,10 @@ class InvestorReturn(Row):
         description="The annual return of the flows, plus the value at the block's time."
     )
     note: str | None = Field(description="The reason why the return is null.")
+    is_in_default: bool = Field(
+        description="Whether the cluster is in default on a loan. The value and the return then"
+        " depend on what its hardware sells for."
+    )
 
 
 class InvestorFlow(Row):

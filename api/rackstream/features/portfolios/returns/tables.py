@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from rich.console import RenderableType
 
 from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
 from rackstream.formatting import dollars, nearest_cent, short, utc, yearly
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.tables import numbers, table_of
+
+_IN_DEFAULT: Final = "A loan is in default. The return depends on what the hardware sells for."
 
 
 def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
@@ -23,11 +27,13 @@ def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
         amounts = (row.invested_usd6, row.received_usd6, row.value_usd6)
         table.add_row(
             name,
-            row.role,
+            f"{row.role}, in default" if row.is_in_default else row.role,
             *("–" if usd6 is None else dollars(nearest_cent(usd6)) for usd6 in amounts),
             "–" if row.irr_bps is None else yearly(row.irr_bps),
             row.value_basis,
         )
+        if row.is_in_default:
+            names_by_note.setdefault(_IN_DEFAULT, []).append(name)
         if row.note:
             names_by_note.setdefault(row.note, []).append(name)
     return [
