@@ -10,7 +10,7 @@ from tests.compatibility.interface import INTERFACES, RELEASES, ROOT, broken, re
 from tests.support.forked import run_forked
 
 NAMES = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir())
-NEWEST = "a71f005"
+NEWEST = "cd0d2aa"
 
 CORRECTED = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
 """That rent made the local system's cluster return 100 % a year. Saved runs keep their price."""

@@ -20,6 +20,7 @@ class Release(NamedTuple):
     """A final epoch of cluster 1, and its energy in Wh."""
     receipt: str
     charge_usd6: int
+    has_prepayment: bool = False
 
 
 RELEASES = (
@@ -50,6 +51,14 @@ RELEASES = (
         report=(499_650, 6_878),
         receipt="7ea34b3e558e09348c9207a713143e4f",
         charge_usd6=49,
+    ),
+    Release(
+        "cd0d2aa",
+        first_epoch=499_656,
+        report=(499_656, 6_878),
+        receipt="5d145cf5bd186c081705d9f38da403a6",
+        charge_usd6=49,
+        has_prepayment=True,
     ),
 )
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
@@ -132,7 +141,29 @@ def test_claim__of_released_income__is_paid(stored):
     assert dollars_of(stored, HOLDER) - before == claimed > 0
 
 
-def test_prepay__on_a_released_platform__works_only_after_the_explicit_command(stored):
+def test_prepay__on_a_released_platform__releases_a_day_of_revenue(release, stored):
+    if release.has_prepayment:
+        assert_stored_prepayment_continues(stored)
+    else:
+        assert_prepay_needs_the_explicit_command(stored)
+
+
+def assert_stored_prepayment_continues(stored):
+    repeat = "income prepay 1 --dollars 300 --days 400 --ref P-1 --account TEST::8 --yes"
+    assert "already paid $300.00" in run(stored, repeat)
+
+    distribute_a_day_later(stored)
+    held_usd6 = dollars_of(stored, stored.address_of("Prepayments"))
+    assert 298_500_000 < held_usd6 <= 299_250_000
+
+
+def distribute_a_day_later(stored):
+    stored.rpc("evm_increaseTime", 86_400)
+    stored.rpc("evm_mine")
+    run(stored, "income distribute 1 --yes")
+
+
+def assert_prepay_needs_the_explicit_command(stored):
     path = stored.deployments / "31337.json"
     before = path.read_text()
     prepay = "income prepay 1 --dollars 900 --days 90 --account TEST::8 --yes"
@@ -149,7 +180,5 @@ def test_prepay__on_a_released_platform__works_only_after_the_explicit_command(s
     assert (added["release"], contracts) == ("0.8.0", json.loads(before)["contracts"])
 
     run(stored, prepay)
-    stored.rpc("evm_increaseTime", 86_400)
-    stored.rpc("evm_mine")
-    run(stored, "income distribute 1 --yes")
+    distribute_a_day_later(stored)
     assert dollars_of(stored, added["address"]) == pytest.approx(890_000_000, abs=500_000)
