@@ -57,6 +57,11 @@ class RackstreamError(Exception):
         self.value = redacted(value) if isinstance(value, str) else value
         self.limit = limit
 
+    def reword(self, message: str) -> None:
+        """Replace the message, for a caller that knows the remedy. The type and code stay."""
+        self.message = redacted(message)
+        self.args = (self.message,)
+
     def __reduce__(self) -> tuple[object, ...]:
         """Make errors picklable. By default, unpickling calls `__init__` with only the message."""
         return _without_init, (type(self), self.message), self.__dict__

@@ -124,6 +124,11 @@ def shares(amount: int) -> str:
     return f"{whole:,}.{part:06d}".rstrip("0")
 
 
+def share_count(units: int) -> str:
+    """Format a number of shares with its noun, as in "1 share" or "2.5 shares"."""
+    return "1 share" if units == UNIT else f"{shares(units)} shares"
+
+
 def percent(part: int, whole: int, *, decimals: int = 2) -> str:
     """Format `part / whole` as a percentage, rounded down. Returns a dash if `whole` is zero."""
     if whole == 0:

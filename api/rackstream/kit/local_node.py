@@ -15,6 +15,8 @@ from rackstream.errors import ConfigurationError, NodeRefused
 from rackstream.formatting import utc
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
+START_AGAIN: Final = "To start again on a temporary chain, call platform.reset()"
+
 _GAS_WEI: Final = 10**21
 
 _MAX_BLOCK_AGE_SECONDS: Final = 600

@@ -8,7 +8,9 @@ from typing import Any, Literal
 
 from rackstream.chain.platform import InsufficientFunds
 from rackstream.chain.views import IncomeKind
+from rackstream.config_files import check_keys
 from rackstream.errors import Duplicated, InvalidInput, Malformed, Oversized
+from rackstream.features.clusters.cluster_file import KEYS
 from rackstream.features.income import commands as income
 from rackstream.features.income.plans.waterfall import payment_terms, plan_payment
 from rackstream.features.income.purpose import Purpose
@@ -98,7 +100,7 @@ class OperatingVerbs:
             symbol=optional(values.text, "symbol", symbol),
             gpus=_gpus(gpus),
             model=optional(values.text, "model", model),
-            spec={key: values.number(key, value) for key, value in _entries("spec", spec)},
+            spec=_spec(spec),
             holders=allocations,
             agent=optional(values.address, "agent", agent),
             deal=deal,
@@ -206,23 +208,34 @@ async def _mint_and_pay(
 _pay = Verb("pay", _mint_and_pay, income.pay.needs)
 
 
-def _entries(name: str, given: Any) -> list[tuple[Any, Any]]:
+def _entries(name: str, given: Any, example: str) -> list[tuple[Any, Any]]:
     """List the entries of a dictionary or of a pandas Series. None has no entries."""
     if given is None:
         return []
     if not hasattr(given, "items"):
-        raise Malformed(name, given, "a dictionary")
+        raise Malformed(name, given, f"a dictionary such as {example}")
     return list(given.items())
+
+
+def _spec(spec: object) -> dict[str, str]:
+    entries = dict(_entries("spec", spec, "{'tariff': '$0.08/kWh'}"))
+    check_keys(map(str, entries), KEYS, "spec")
+    return {key: values.number(key, value) for key, value in entries.items()}
 
 
 def _gpus(gpus: object) -> int | list[str] | None:
     if isinstance(gpus, list | tuple):
         return each(values.text, "gpus", gpus)
-    return optional(values.count, "gpus", gpus, (1, MAX_NUMBERED_GPUS))
+    try:
+        return optional(values.count, "gpus", gpus, (1, MAX_NUMBERED_GPUS))
+    except InvalidInput as error:
+        if isinstance(error.value, int) and error.value > MAX_NUMBERED_GPUS:
+            error.reword(f"{error.message}. To model a larger cluster, use `rackstream scenario`")
+        raise
 
 
 def _allocations(holders: object) -> dict[Address, int]:
-    entries = _entries("holders", holders)
+    entries = _entries("holders", holders, "{'TEST::1': 600, 'TEST::2': 400}, in shares")
     if len(entries) > MAX_HOLDERS:
         raise Oversized("holders", len(entries), MAX_HOLDERS)
     allocations: dict[Address, int] = {}

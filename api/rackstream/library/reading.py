@@ -182,9 +182,11 @@ class ReadingVerbs:
         """Read an offering's terms, and where the investors' money is."""
         return results.Offering.read(self._read(offerings.view, cluster_id))
 
-    def loans(self) -> Rows[results.LoanRow]:
-        """List all loans to clusters, with their terms and debt, and whether payments are late."""
-        return Rows(results.LoanRow, self._runner.read(loans.list_loans).rows("loans"))
+    @keywords()
+    def loans(self, cluster_id: ClusterName | None = None) -> Rows[results.LoanRow]:
+        """List the loans to all clusters or to one, with their terms, debt and late payments."""
+        only = None if cluster_id is None else self._runner.cluster_id(cluster_id)
+        return Rows(results.LoanRow, self._runner.read(loans.list_loans, only).rows("loans"))
 
     @keywords()
     def loan(self, cluster_id: ClusterName) -> results.Loans:

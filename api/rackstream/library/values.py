@@ -285,6 +285,10 @@ def _is_absent(value: object) -> bool:
 
 def _unknown_keyword(verb: str, name: str, known: Sequence[str]) -> InvalidInput:
     message = f"{verb}() has no keyword {name!r}"
-    if similar := get_close_matches(name, known, n=1):
+    if name in ("years", "months", "weeks") and "days" in known:
+        message += ". Give the period in days, such as days=365"
+    elif similar := get_close_matches(name, known, n=1):
         message += f". Did you mean {similar[0]!r}?"
+    else:
+        message += f". Its keywords are {', '.join(key for key in known if key != 'self')}"
     return InvalidInput(message, value=name)

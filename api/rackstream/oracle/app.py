@@ -31,6 +31,16 @@ from rackstream.oracle.reporter import Reporter
 from rackstream.service.web.application import make_app
 from rackstream.settings import OracleSettings, load
 
+_SERVED_ELSEWHERE = {
+    "readings": "a reporter takes only signed samples. Post readings to an agent, or to the"
+    " readings URL that `rackstream local` prints",
+    **dict.fromkeys(
+        ("returns", "history", "outlook", "loans", "sales", "trades"),
+        "a reporter serves only metrics. Ask the web server, which `rackstream local --pages`"
+        " starts on a local chain",
+    ),
+}
+
 _DESCRIPTION: Final = """
 One of the independent reporters that measure Rackstream's GPU clusters.
 
@@ -76,6 +86,7 @@ def create_app(reporter: Reporter | None = None) -> FastAPI:
         definitions=BATCH_DEFINITIONS,
     )
     app.state.reporter = reporter
+    app.state.served_elsewhere = _SERVED_ELSEWHERE
     if reporter is None:
         try:
             app.router.lifespan_context = partial(_running_reporter, load(OracleSettings))

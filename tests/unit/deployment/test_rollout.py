@@ -255,7 +255,7 @@ def test_roll_out__record_of_a_chain_that_is_gone__is_kept_until_discarded(
         text = text.replace(address, f"0x{number:040x}")
     (tmp_path / record.path.name).write_text(text)
 
-    with pytest.raises(DeploymentError, match="--discard-record"):
+    with pytest.raises(DeploymentError, match="repeat the command with `--discard-record`"):
         list(roll_out(deployer, role_holders, None, tmp_path))
     lines = list(roll_out(deployer, role_holders, None, tmp_path, discard_record=True))
 

@@ -66,9 +66,11 @@ def parse_readings(body: bytes, max_watts: Mapping[str, int]) -> dict[str, Pushe
     for name in entries:
         if name not in max_watts:
             raise UnknownGpuName(name, max_watts)
+    readings = {name: _reading(name, entry, max_watts[name]) for name, entry in entries.items()}
     if default is not None:
-        entries = dict.fromkeys(max_watts, default) | entries
-    return {name: _reading(name, entry, max_watts[name]) for name, entry in entries.items()}
+        others = (name for name in max_watts if name not in entries)
+        readings |= {name: _reading(f'"{ALL_OTHERS}"', default, max_watts[name]) for name in others}
+    return readings
 
 
 def _entries_by_gpu(body: bytes) -> dict[str, dict[str, Any]]:
@@ -80,8 +82,13 @@ def _entries_by_gpu(body: bytes) -> dict[str, dict[str, Any]]:
         raise Malformed("the body", start, f"JSON such as {_EXAMPLE}") from None
     entries = {}
     for entry in document if isinstance(document, list) and document else [document]:
-        if not isinstance(entry, dict) or not isinstance(entry.get("gpu"), str):
+        if not isinstance(entry, dict):
             raise Malformed("a reading", entry, f"an object such as {_EXAMPLE}")
+        if not isinstance(entry.get("gpu"), str):
+            expected = f'a GPU\'s name in quotes, or "*" for all, as in {_EXAMPLE}'
+            raise Malformed("the field gpu", entry.get("gpu"), expected)
+        if "cluster" in entry:
+            raise Malformed("a field", "cluster", "no such field: a GPU's name implies its cluster")
         if unknown := entry.keys() - _FIELDS:
             raise Malformed("a field", min(unknown), "gpu, utilisation, watts, up or uptime")
         if entry["gpu"] in entries:
@@ -115,10 +122,11 @@ def _reading(name: str, entry: Mapping[str, Any], max_watts: int) -> Pushed:
 
 
 def _number(field: str, value: object, maximum: int) -> Fraction:
+    unit = "such as 0.75 for 75 %" if maximum == 1 else "for one GPU"
     if isinstance(value, bool) or not isinstance(value, int | float):
-        raise Malformed(field, value, f"a number from 0 to {maximum}")
+        raise Malformed(field, value, f"a number from 0 to {maximum}, {unit}")
     if not 0 <= value <= maximum:
-        message = f"{field} is {short_repr(value)}, must be 0 to {maximum}"
+        message = f"{field} is {short_repr(value)}, must be 0 to {maximum}, {unit}"
         raise InvalidInput(message, value=value, limit=maximum)
     return Fraction(str(value))
 

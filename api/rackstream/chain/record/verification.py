@@ -59,11 +59,13 @@ class RecordMismatch(DeploymentError):
 class OtherLocalChain(DeploymentError):
     """The record belongs to another local chain, which may no longer exist."""
 
-    def __init__(self, source: Path | str, count: int) -> None:
+    _DISCARD = "delete its record: `rackstream platform deploy --discard-record`"
+
+    def __init__(self, source: Path | str, count: int, remedy: str = _DISCARD) -> None:
         super().__init__(
             f"None of the {count} contracts in {source} is on this chain: the record belongs to"
             " another local chain.\nIf that chain is running, connect to it. If it no longer"
-            " exists, delete its record: `rackstream platform deploy --discard-record`"
+            f" exists, {remedy}"
         )
 
 

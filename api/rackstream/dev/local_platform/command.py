@@ -135,6 +135,6 @@ def _announce(platform: LocalPlatform, folder: Path, cluster_id: int, holder: st
     click.echo(f"  export {variables}  # for other commands")
     click.echo(f"  cd {shlex.quote(str(folder))} && ape console")
     click.echo("In that console:")
-    click.echo(f"  pay({cluster_id}, 1000, yes=True)\n  distribute({cluster_id})")
+    click.echo(f"  pay({cluster_id}, 1000, yes=True)\n  distribute({cluster_id}, yes=True)")
     click.echo(f"  advance(days=2)\n  claim({holder!r})")
     click.echo("\neverything is running; Ctrl-C stops it")

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from pydantic.alias_generators import to_camel
 
@@ -47,7 +47,7 @@ from rackstream.features.clusters.outlook import (
 )
 from rackstream.features.clusters.terms import IDLE_POWER, SPEC_TERMS, keys_of, parse_flag
 from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
-from rackstream.formatting import UNIT, is_formula, price, shares
+from rackstream.formatting import UNIT, is_formula, price, share_count, shares
 from rackstream.types import ZERO_DIGEST, Address, Digest
 
 MAX_WALLET_SYMBOL_CHARS = 11
@@ -79,6 +79,9 @@ _MAX_GPU_COUNT = 1_000_000
 _MAX_SHARES = 2**63 - 1
 _USUAL_USD6_PER_GPU = (100 * UNIT, 200_000 * UNIT)
 
+KEYS: Final = frozenset({*_TOP_KEYS, *FIELD_OF_KEY})
+"""The keys that a change to a cluster file can name."""
+
 
 @dataclass(frozen=True)
 class ClusterFile:
@@ -108,12 +111,13 @@ class ClusterFile:
     def describe_terms(self) -> Iterator[str]:
         said = {term.key: term.unit.show(int(self.spec[name])) for name, term in SPEC_TERMS.items()}
         model, region = (text_of(bytes(self.spec[name])) for name in TEXT_FIELDS)
+        where = "" if region == "unnamed" else f" in the region {region}"
         yield (
-            f"The issuer can issue up to {shares(self.authorised_shares)} shares named"
+            f"The issuer can issue up to {share_count(self.authorised_shares)} named"
             f" “{self.name}” ({self.symbol}). Number, name and symbol cannot be changed."
         )
         yield (
-            f"Hardware: {int(self.spec['gpuCount']):,} × {model} in the region {region}, bought for"
+            f"Hardware: {int(self.spec['gpuCount']):,} × {model}{where}, bought for"
             f" {said['pricePaid']} and written off over {said['life']}."
         )
         yield (
@@ -269,7 +273,7 @@ def _check_keys(document: Mapping[str, Any], spec: Mapping[str, Any], problems: 
     for key in sorted(document.keys() & FIELD_OF_KEY.keys()):
         problems.add(InvalidInput(f"{key} belongs in [spec]: move it there", value=key))
     # `--set` puts a misspelt key of `spec` at the top level.
-    check_keys(document, {*_TOP_KEYS, *FIELD_OF_KEY}, "the cluster's file", problems.add)
+    check_keys(document, KEYS, "the cluster's file", problems.add)
     check_keys((key for key in spec if key not in _TOP_KEYS), FIELD_OF_KEY, "[spec]", problems.add)
 
 

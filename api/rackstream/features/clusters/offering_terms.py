@@ -28,7 +28,16 @@ from rackstream.features.clusters.terms import (
     keys_of,
     parse_flag,
 )
-from rackstream.formatting import dollars, exact_dollars, parse_utc, percent, price, shares, utc
+from rackstream.formatting import (
+    dollars,
+    exact_dollars,
+    parse_utc,
+    percent,
+    price,
+    share_count,
+    shares,
+    utc,
+)
 from rackstream.kit.units import DOLLARS
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Address
 
@@ -166,9 +175,9 @@ class CharterTerms:
         yield f"acceptance test: {self.test_epochs:,} hours"
         yield f"operator {self.operator}, transfer agent {self.transfer_agent}"
         if self.min_holding:
-            yield f"at least {shares(self.min_holding)} shares per investor"
+            yield f"at least {share_count(self.min_holding)} per investor"
         if self.max_holding:
-            yield f"at most {shares(self.max_holding)} shares per investor"
+            yield f"at most {share_count(self.max_holding)} per investor"
         if self.max_holders:
             yield f"at most {self.max_holders:,} investors"
         for name, day in zip(_CLASSES, self.locked_until, strict=True):

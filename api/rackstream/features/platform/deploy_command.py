@@ -11,7 +11,7 @@ import click
 
 from rackstream.features.platform.commands import platform
 from rackstream.kit.cli.options import Function, Wallet, option_group
-from rackstream.option_names import option
+from rackstream.option_names import option, switch
 from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
 
 if TYPE_CHECKING:
@@ -178,7 +178,12 @@ async def _open_record(run: Run, discard: bool) -> None:
         platform.deployment = deployments.new(platform.chain_id)
     for key in await recording.recover(platform):
         run.say(f"{key}: created by an interrupted run, now recorded")
-    await verification.verify(platform, path)
+    try:
+        await verification.verify(platform, path)
+    except verification.OtherLocalChain:
+        remedy = f"repeat the command with `{switch('discard_record')}`"
+        count = len(platform.deployment.released)
+        raise verification.OtherLocalChain(path, count, remedy) from None
 
 
 def _check_release(run: Run, release: str) -> None:

@@ -18,7 +18,7 @@ from rackstream.features.shares.contract import (
     OrderStatus,
 )
 from rackstream.features.shares.reader import Rules
-from rackstream.formatting import SECONDS_A_DAY, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, share_count, utc
 
 
 def attestation_terms(attestation: Attestation) -> list[str]:
@@ -37,9 +37,9 @@ def listed(countries: Sequence[int]) -> str:
 def describe_limits(limits: HoldingLimits) -> str:
     parts = []
     if limits.min_holding:
-        parts.append(f"at least {shares(limits.min_holding)} shares per investor")
+        parts.append(f"at least {share_count(limits.min_holding)} per investor")
     if limits.max_holding:
-        parts.append(f"at most {shares(limits.max_holding)} shares per investor")
+        parts.append(f"at most {share_count(limits.max_holding)} per investor")
     if limits.max_holders:
         parts.append(f"at most {limits.max_holders} investors")
     for group, day in zip(InvestorClass, limits.locked_until_day, strict=True):
@@ -64,7 +64,7 @@ def describe_rules(rules: Rules, how_to_apply: str) -> Iterator[str]:
 
 
 def describe_frozen(amount: int) -> str:
-    return "all shares and income" if amount >= WHOLE else f"{shares(amount)} shares"
+    return "all shares and income" if amount >= WHOLE else share_count(amount)
 
 
 def describe_order(order: Order) -> str:
@@ -88,7 +88,7 @@ def describe_reference(order: Order) -> str:
 
 
 def _move(order: Order) -> str:
-    what = "everything" if order.kind is OrderKind.RECOVERY else f"{shares(order.amount)} shares"
+    what = "everything" if order.kind is OrderKind.RECOVERY else share_count(order.amount)
     return f"{what} from {order.owner} to {order.to}"
 
 

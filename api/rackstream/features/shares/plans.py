@@ -28,7 +28,7 @@ from rackstream.features.shares.contract import (
     attestation_message,
     attestation_struct,
 )
-from rackstream.formatting import SECONDS_A_DAY, counted, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, counted, share_count, shares, utc
 from rackstream.types import UINT64_MAX, Address, Signature
 
 MAX_LOCK_DAY: Final = 2**16 - 1
@@ -101,7 +101,7 @@ async def issue(
     for wallet, allocation in allocations.items():
         if issued[wallet] > allocation:
             raise Conflict(
-                f"{wallet} already received {shares(issued[wallet])} shares of cluster"
+                f"{wallet} already received {share_count(issued[wallet])} of cluster"
                 f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
                 " totals",
                 value=allocation,
@@ -115,7 +115,7 @@ async def issue(
         )
     share = await platform.share(cluster_id)
     text = (
-        f"Issue {shares(sum(missing.values()))} shares of cluster {cluster_id} to"
+        f"Issue {share_count(sum(missing.values()))} of cluster {cluster_id} to"
         f" {counted(len(missing), 'wallet')}."
     )
     return Plan.of(
@@ -125,7 +125,7 @@ async def issue(
 
 
 def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
-    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in amounts.items()]
+    terms = [f"{wallet} receives {share_count(amount)}." for wallet, amount in amounts.items()]
     return [*terms, "Issued shares cannot be taken back."]
 
 
@@ -235,7 +235,7 @@ async def pledge(
     """Plan to pledge `amount` more shares. `assignment` is a number of shares and a payee, who then
     receives the income of that many pledged shares."""
     share = await platform.share(cluster_id)
-    text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
+    text = f"Pledge {share_count(amount)} of cluster {cluster_id} to {taker}."
     if until is None:
         steps = [share.step("encumber", taker, amount, text=text)]
     else:
@@ -246,7 +246,7 @@ async def pledge(
     if held.amount and held.expires_at > await platform.now():
         # An owner has one pledge to each taker. Adding to it never makes it end earlier.
         ends_at = max(held.expires_at, until or 0)
-        done_before = f"You have already pledged {shares(held.amount)} shares to {taker}."
+        done_before = f"You have already pledged {share_count(held.amount)} to {taker}."
     end = "it releases them" if ends_at == NEVER else utc(ends_at)
     terms = [
         f"Until {end}, you cannot move these shares, and the taker can deliver them to others."
@@ -268,7 +268,7 @@ async def release(
     if held == 0:
         raise NotFound(f"{owner} has pledged no shares to {taker}", value=owner)
     amount = held if amount is None else min(amount, held)
-    text = f"Release {shares(amount)} of the {shares(held)} shares that {owner} pledged to you."
+    text = f"Release {shares(amount)} of the {share_count(held)} that {owner} pledged to you."
     return Plan.of(share.step("release", owner, amount, text=text))
 
 
@@ -313,7 +313,7 @@ async def confirm_freeze(
 async def lift_freeze(
     platform: Platform, office: Address, cluster_id: int, wallet: Address, remaining: int = 0
 ) -> Plan:
-    text = f"Lower the freeze of {wallet} in cluster {cluster_id} to {shares(remaining)} shares."
+    text = f"Lower the freeze of {wallet} in cluster {cluster_id} to {share_count(remaining)}."
     return await _enforce(platform, "unfreeze", cluster_id, wallet, remaining, text=text)
 
 
@@ -333,7 +333,7 @@ async def propose_transfer(
     amount: int,
     reference: bytes,
 ) -> Plan:
-    text = f"Propose to move {shares(amount)} shares of cluster {cluster_id} from {owner} to {to}."
+    text = f"Propose to move {share_count(amount)} of cluster {cluster_id} from {owner} to {to}."
     arguments = cluster_id, owner, to, amount, reference
     return await _enforce(platform, "proposeForcedTransfer", *arguments, text=text)
 

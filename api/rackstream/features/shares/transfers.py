@@ -7,7 +7,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
 from rackstream.errors import InvalidInput, TransactionRefused
 from rackstream.features.shares.reader import transfer_refusal
-from rackstream.formatting import price, shares, utc
+from rackstream.formatting import price, share_count, shares, utc
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.option_names import uses_keywords
 from rackstream.types import Address
@@ -28,15 +28,18 @@ async def plan_transfer(
     held = await share.balance_of(owner)
     if held < units:
         other = "as_account(holder), or who= in the console" if uses_keywords() else "--account"
+        advice = f"To sign as another account, use {other}"
+        if units > await share.total_supply():
+            advice = "Give a number of shares, such as 2.5, not an amount in base units or wei"
         raise TransactionRefused(
-            f"{owner} holds {shares(held)} shares of cluster {cluster_id}, fewer than"
-            f" {shares(units)}. To sign as another account, use {other}",
+            f"{owner} holds {share_count(held)} of cluster {cluster_id}, fewer than"
+            f" {shares(units)}. {advice}",
             value=units,
             limit=held,
         )
     if reason := await transfer_refusal(platform, cluster_id, owner, to, units):
         if not await platform.identity.can_receive(to):
-            reason = f"{reason.rstrip('.')}. {_how_to_admit(platform, to)}"
+            reason = f"{to} is not admitted as an investor. {_how_to_admit(platform, to)}"
         raise TransactionRefused(f"the shares cannot be transferred: {reason}", value=to)
 
     async def equal_transfers() -> list[Log]:
@@ -57,7 +60,7 @@ async def plan_transfer(
         if len(await equal_transfers()) != len(earlier):
             raise OutOfDate("another transaction has made the same transfer")
 
-    what = f"{shares(units)} shares of cluster {cluster_id} to {to}"
+    what = f"{share_count(units)} of cluster {cluster_id} to {to}"
     done_before = None
     if earlier:
         block = await platform.client.block(earlier[0].block_number)

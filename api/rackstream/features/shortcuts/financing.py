@@ -28,13 +28,14 @@ from rackstream.features.loans.plans import borrowing, consents, lending
 from rackstream.features.loans.reader.vehicles import facilities_of, lent_by
 from rackstream.features.offerings import plans as offerings
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
-from rackstream.features.offerings.reader.offerings import read_loan_limits
+from rackstream.features.offerings.reader.offerings import OfferingReader, read_loan_limits
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.shortcuts.deal_terms import GRACE_DAYS, DealLoan, DealTerms
 from rackstream.features.shortcuts.fast_forward import FastForward
 from rackstream.features.shortcuts.offering_setup import DELIVERY_NOTE, open_offering, plain_charter
 from rackstream.features.shortcuts.role_play import RolePlay, StandIn
 from rackstream.formatting import SECONDS_A_DAY
+from rackstream.kit.local_node import START_AGAIN
 from rackstream.types import Address, ClusterId
 
 _MIN_OPEN_SECONDS: Final = 1_800
@@ -83,6 +84,7 @@ class Financing:
         if await self._offering.state_of(self.cluster_id) is not OfferingState.NONE:
             await self._require_same_terms()
             if (await self._platform.cluster(self.cluster_id)).status is not ClusterStatus.PROPOSED:
+                await self._require_same_forecast()
                 return
             closes_at = (await self._offering.terms_of(self.cluster_id)).closes_at
         await open_offering(
@@ -129,8 +131,24 @@ class Financing:
             lent_usd6 = (await facility.loan()).lent_usd6
             has_same_loans &= await lent_by(self._platform, facility, loan.lender) == lent_usd6
         if subscribed != totals.subscribed_shares or not has_same_loans:
-            message = f"cluster {self.cluster_id} already exists, with other holders or loans"
-            raise Conflict(message, value=self.cluster_id)
+            raise self._exists_with("other holders or loans")
+
+    async def _require_same_forecast(self) -> None:
+        reader = OfferingReader(self._platform)
+        block = await self._platform.client.block()
+        offering = await reader.read(self.cluster_id, block.number)
+        wanted = self.cluster.forecast
+        if offering and wanted.is_stated:
+            published = (await reader.term_sheet(offering, block)).forecast
+            if published is None or published.document != wanted.document:
+                raise self._exists_with("another forecast" if published else "no forecast")
+
+    def _exists_with(self, difference: str) -> Conflict:
+        return Conflict(
+            f"cluster {self.cluster_id} already exists, with {difference}. Its terms are fixed, so"
+            f" choose another symbol. {START_AGAIN}",
+            value=self.cluster_id,
+        )
 
     async def _sell_shares(self) -> None:
         parties = self.parties

@@ -14,6 +14,8 @@ from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, cost_of, units_of
 from rackstream.features.trades.reader import Quotes, short_id
 from rackstream.formatting import UNIT, cents, price, shares, utc
+from rackstream.formatting import share_count as share_count
+from rackstream.option_names import uses_keywords
 from rackstream.types import EPOCH_SECONDS, Address
 
 RETIRED: Final = "The cluster is retired: its shares are no longer traded."
@@ -52,10 +54,6 @@ class TradeRefused(Conflict):
     """The trade would fail now. `limit` is the closest quantity that would work, if any."""
 
     code = "trade-refused"
-
-
-def share_count(units: int) -> str:
-    return "1 share" if units == UNIT else f"{shares(units)} shares"
 
 
 def describe_offer(offer: ShareOffer) -> str:
@@ -111,6 +109,15 @@ def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]
     if order.rest(takes):
         warnings.append(f"Warning: {_unfilled(order, takes)}")
     return warnings
+
+
+def describe_no_trade(order: Order, taker: str, *, has_no_shares: bool) -> str:
+    if not has_no_shares:
+        return f"{describe_order(order, ())} To post your own offer, give a price."
+    text = f"{taker} has no shares of cluster {order.cluster_id} to sell."
+    if uses_keywords():
+        text += " To sell the hardware on a local chain, use sell_cluster."
+    return text
 
 
 def describe_order(order: Order, takes: Sequence[Take]) -> str:

@@ -199,7 +199,9 @@ class TradePlanner:
         if refusals and order.rest(takes):
             raise refusals[0]
         if not takes:
-            raise TradeRefused(words.describe_order(order, takes), value=order.amount)
+            has_none = not (order.is_purchase or await share.balance_of(taker))
+            text = words.describe_no_trade(order, taker, has_no_shares=has_none)
+            raise TradeRefused(text, value=order.amount)
         terms = [
             *await read_share_warnings(self._platform, cluster_id, order.is_purchase),
             *words.warn_order(order, takes, quotes),

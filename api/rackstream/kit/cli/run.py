@@ -27,7 +27,7 @@ from rackstream.chain.signer import AccountSigner, Observer, Sent, send_plan, wa
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import TransactionReceipt
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ChainStuck, Conflict, ContractReverted
+from rackstream.errors import ChainStuck, ChainUnavailable, Conflict, ContractReverted
 from rackstream.keys import WELL_KNOWN_ACCOUNTS, refuse_well_known
 from rackstream.kit.cli.connection import Connection, open_platform
 from rackstream.kit.cli.json_output import plain
@@ -386,7 +386,11 @@ async def perform(
     new_run: Callable[[Platform, Connection, Mode], Run] = Run,
 ) -> Run:
     """Like `start`, but connect and run the command in the caller's event loop."""
-    platform = await open_platform(connection, needs.check, warn)
+    try:
+        platform = await open_platform(connection, needs.check, warn)
+    except ChainUnavailable as error:
+        error.reword(f"{error.message}. Check its URL, and that the node is running")
+        raise
     run = new_run(platform, connection, mode)
     try:
         if needs.check != "none" and has_shortcuts(platform):

@@ -7,8 +7,7 @@ from typing import Final
 
 from pydantic.alias_generators import to_camel
 
-from rackstream.config_files import check_keys
-from rackstream.errors import InvalidInput, Malformed, Oversized
+from rackstream.errors import InvalidInput, Malformed, Oversized, short_repr
 from rackstream.features.clusters.offering_terms import (
     MAX_LOANS,
     MAX_PRINCIPAL_USD6,
@@ -33,6 +32,13 @@ def deal_terms(holders: Mapping[Address, int], share_price: object, loans: objec
         raise Malformed("share_price", share_price, "a price above zero, such as 100")
     if not holders:
         raise InvalidInput("share_price needs the buyers, such as holders={'TEST::1': 500}")
+    if all(units < UNIT for units in holders.values()):
+        raise InvalidInput(
+            "holders takes numbers of whole shares, not fractions of the cluster: for 60 % and"
+            " 40 %, give 600 and 400",
+            value=max(holders.values()),
+            limit=UNIT,
+        )
     for holder, units in holders.items():
         if units % UNIT:
             whole = max(units // UNIT, 1)
@@ -55,7 +61,9 @@ def _loan(given: object) -> DealLoan:
     expected = f"a dictionary with the keys {', '.join(_LOAN_KEYS)}"
     if not isinstance(given, Mapping):
         raise Malformed("a loan", given, expected)
-    check_keys(map(str, given), _LOAN_KEYS, "a loan")
+    if unknown := [key for key in given if key not in _LOAN_KEYS]:
+        message = f"unknown key {short_repr(unknown[0])} in a loan: give {expected}"
+        raise InvalidInput(message, value=unknown[0])
     if missing := [key for key in _LOAN_KEYS if key not in given]:
         raise InvalidInput(f"a loan lacks {missing[0]!r}: give {expected}", value=missing[0])
     usd6 = values.dollars("dollars", given["dollars"])

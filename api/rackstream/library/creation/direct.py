@@ -32,7 +32,7 @@ from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.kit.local_node import give_gas, has_shortcuts
+from rackstream.kit.local_node import START_AGAIN, give_gas, has_shortcuts
 from rackstream.library.creation.draft import ClusterDraft
 from rackstream.types import Address, ClusterId
 
@@ -89,9 +89,10 @@ async def id_for(platform: Platform, cluster: ClusterFile, known: int | None) ->
     Conflict if its symbol is taken."""
     namesakes = (await read_symbols(platform.registry)).get(cluster.symbol.casefold(), [])
     if namesakes and known not in namesakes:
+        advice = f". {START_AGAIN}" if has_shortcuts(platform) else ""
         raise Conflict(
             f"cluster {namesakes[0]} already has the symbol {cluster.symbol!r}, with other terms:"
-            " choose another symbol",
+            f" choose another symbol{advice}",
             value=cluster.symbol,
         )
     if not known:
@@ -151,6 +152,8 @@ class _Creation:
         if (await platform.cluster(self.cluster_id)).status is not ClusterStatus.FUNDING:
             if issue.steps:
                 message = f"cluster {self.cluster_id} already exists, with other holders"
+                if has_shortcuts(platform):
+                    message += f". {START_AGAIN}"
                 raise Conflict(message, value=self.cluster_id)
             return
         await self._send(await clusters.appoint(*as_issuer, roles.OPERATOR, self.operator))

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime
 from typing import Annotated, Final
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
+from pydantic_core import PydanticCustomError
 
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.oracle.queries.time_series import MAX_POINTS
@@ -16,12 +18,18 @@ DEFAULT_STEP_SECONDS: Final = 300
 _EPOCHS: Final = range(400_000, UINT32_MAX // EPOCH_SECONDS)
 """As epochs, these numbers are the years from 2015 on. As seconds, they would be January 1970."""
 
+_NUMBER: Final = re.compile(r"[+-]?[\d_.]+")
+
 
 def _from_iso(text: object) -> object:
-    if not isinstance(text, str) or "-" not in text[1:]:
+    if not isinstance(text, str) or _NUMBER.fullmatch(text.strip()):
         return text
-    # An unescaped "+02:00" arrives with a space.
-    moment = datetime.fromisoformat(text.replace(" ", "+") if "T" in text else text)
+    try:
+        # An unescaped "+02:00" arrives with a space.
+        moment = datetime.fromisoformat(text.replace(" ", "+") if "T" in text else text)
+    except ValueError:
+        expected = "give an ISO time such as 2030-01-31T12:00Z, Unix seconds or an epoch"
+        raise PydanticCustomError("moment", expected) from None
     return int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp())
 
 

@@ -197,8 +197,11 @@ async def _http(request: Request, error: Exception) -> Response:
 
 def _unknown_path(request: Request) -> str:
     """Build a 404 message that suggests the likely path. Often the client's base URL lacks
-    `/v1`."""
+    `/v1`. An application's `served_elsewhere` has advice, keyed by a path's last part."""
     path = request.url.path
+    elsewhere = getattr(request.app.state, "served_elsewhere", {})
+    if advice := elsewhere.get(path.rstrip("/").rpartition("/")[2]):
+        return f"{path} does not exist here: {advice}"
     known = [route for route in request.app.openapi()["paths"] if route.startswith("/v1/")]
     parts = path.strip("/").split("/")[-3:]
     endings = ["/" + "/".join(parts[start:]) for start in range(len(parts))]

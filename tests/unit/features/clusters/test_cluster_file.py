@@ -128,7 +128,7 @@ def test_template__any_gpu_model__is_valid_without_warnings(name, tmp_path):
     checked = CliRunner().invoke(cluster_noun, ["check", str(tmp_path / "c.toml")])
 
     assert checked.exit_code == 0, checked.output
-    assert f"8 × {name} " in checked.output
+    assert f"8 × {name}, bought" in checked.output
     assert "warning" not in checked.output
 
 

@@ -58,7 +58,7 @@ def test_set__tighter_with_shares_issued__waits_for_its_notice(
     )
     assert f"can be applied from {utc(at)}" in terminal.refused("share limits apply 1", keeper)
     travel_to(at)
-    assert limits("apply", account=keeper)[1:] == ["in force: at least 1 shares per investor"]
+    assert limits("apply", account=keeper)[1:] == ["in force: at least 1 share per investor"]
 
 
 def test_set__another_limit_in_the_meantime__keeps_what_was_scheduled(limits, life, share, holder):
@@ -68,7 +68,7 @@ def test_set__another_limit_in_the_meantime__keeps_what_was_scheduled(limits, li
     lines = limits("set", "--max-holders 9 --exclude 528 --admit 250")
 
     assert [line.partition("`): ")[2] for line in lines[2:]] == [
-        "at least 1 shares per investor; at most 9 investors; countries excluded",
+        "at least 1 share per investor; at most 9 investors; countries excluded",
         "countries excluded: 276, 528",
     ]
     assert limits("set", "--admit 250")[3].endswith("countries excluded: 276, 528")

@@ -39,7 +39,7 @@ def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder,
     line = f"pledge create 1 --taker {keeper.address} --shares 1"
     terminal.ok(line, holder)
 
-    assert "already pledged 1 shares" in terminal.refused(line, holder)
+    assert "already pledged 1 share" in terminal.refused(line, holder)
     again = terminal.json(f"{line} --again --until 2099-01-01", holder)
     old = terminal.old(f"encumber --cluster 1 --taker {keeper.address} --shares 1", holder)
 

@@ -72,7 +72,7 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
     )
     assert "amount is 'many', expected" in shown("release", 1, holder, "many", who=keeper)
     assert "expected 2.75 or 2750" in shown("release", 1, holder, "2,750", who=keeper)
-    assert shown("release", 1, holder, 1, who=keeper) == f"1 shares of {holder.address} released"
+    assert shown("release", 1, holder, 1, who=keeper) == f"1 share of {holder.address} released"
     assert shown("release", 1, holder, who=keeper) == f"1.5 shares of {holder.address} released"
     assert share.encumberedBalanceOf(holder) == 0
 

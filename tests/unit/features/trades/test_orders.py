@@ -56,13 +56,19 @@ def test_sell__more_than_the_fair_bids__stops_before_a_far_one(place, terminal):
         ("buy 1 --shares 0", "The amount is 0 shares"),
         ("buy 1 --shares 100 --dollars 5", "either --shares or --dollars"),
         ("buy 1 --shares 100 --hours 5", "add --price"),
-        ("sell 1 --shares 100", "No offer to buy"),
+        ("sell 1 --shares 100", "has no shares of cluster 1"),
     ],
 )
 def test_order__cannot_be_filled__is_refused(place, terminal, line, words):
     place.post(place.ada)
 
     assert words in terminal.refused(f"trade {line}", place.ben)
+
+
+def test_sell__without_bids__suggests_a_price(place, terminal):
+    refusal = terminal.refused("trade sell 1 --shares 100", place.ada)
+
+    assert "No offer to buy fits this order now. To post your own offer, give a price" in refusal
 
 
 def test_post__crosses_the_market__names_the_better_price(place, terminal):

@@ -38,7 +38,7 @@ document_option = click.option("--document", type=Reference(), required=True, he
 
 
 @loan.reads("list")
-async def list_loans(run: Run) -> None:
+async def list_loans(run: Run, cluster_id: int | None = None) -> None:
     """List all loans to clusters, with their terms, their debt, and whether payments are late."""
     from rackstream.features.loans import schemas, tables
     from rackstream.features.loans.reader.loans import read_all_loans
@@ -46,6 +46,10 @@ async def list_loans(run: Run) -> None:
 
     block = await run.platform.client.block()
     readings, failures = await read_all_loans(run.platform, block)
+    if cluster_id is not None:
+        await run.platform.cluster(cluster_id)
+        readings = [found for found in readings if found.cluster_id == cluster_id]
+        failures = {key: why for key, why in failures.items() if key == cluster_id}
     run.show(
         {
             "block": AnswerBlock.from_record(block),

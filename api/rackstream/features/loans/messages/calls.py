@@ -20,7 +20,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import UndecodableAnswer
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, share_count, utc
 from rackstream.kit.web import filters
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
@@ -212,8 +212,8 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
 def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
     min_holding, max_holding, holders, locked_until, excludes = limits
     days = sorted({day for day in locked_until if day})
-    min_text = f"{shares(min_holding)} shares" if min_holding else "no limit"
-    max_text = f"{shares(max_holding)} shares" if max_holding else "no limit"
+    min_text = share_count(min_holding) if min_holding else "no limit"
+    max_text = share_count(max_holding) if max_holding else "no limit"
     max_holders = f"{holders:,}" if holders else "no limit"
     lock_ends = ", ".join(utc(day * SECONDS_A_DAY) for day in days)
     countries = "some are excluded" if excludes else "all are admitted"

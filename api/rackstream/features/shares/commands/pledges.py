@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.formatting import shares
+from rackstream.formatting import share_count, shares
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import SHARES, UtcTime, Wallet, again_option, cluster_argument
 
@@ -93,7 +93,7 @@ async def release(
         raise click.UsageError("--expired releases the whole pledge, so it excludes --shares")
     events = (await run.send(plan)).events(await run.platform.share(cluster_id), "Release")
     released = sum(event.fields["amount"] for event in events)
-    run.say(f"{shares(released)} shares of {owner} released", released=released)
+    run.say(f"{share_count(released)} of {owner} released", released=released)
 
 
 @pledge.sends("allow-taker", signer="the platform's admin")

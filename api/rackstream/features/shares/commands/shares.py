@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from rackstream.formatting import shares, utc
+from rackstream.formatting import share_count, shares, utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -71,7 +71,7 @@ async def issue(
     events = sent.events(await run.platform.share(cluster_id), "Transfer")
     issued = {event.fields["to"]: event.fields["value"] for event in events}
     for holder, units in issued.items():
-        run.say(f"issued {shares(units)} shares of cluster {cluster_id} to {holder}", issued=issued)
+        run.say(f"issued {share_count(units)} of cluster {cluster_id} to {holder}", issued=issued)
 
 
 @share.sends("transfer", signer="the holder")
@@ -88,7 +88,7 @@ async def transfer(run: Run, cluster_id: int, to: Address, amount: int, again: b
     )
     await run.send(plan, again=again)
     run.say(
-        f"{shares(amount)} shares of cluster {cluster_id} went to {to}. You keep the income that"
+        f"{share_count(amount)} of cluster {cluster_id} went to {to}. You keep the income that"
         " has streamed until now.",
         units=str(amount),
         to=to,
