@@ -65,7 +65,8 @@ def assert_flows_explain_wallets_and_rates(platform):
         flows = [flow for flow in returns.flows if flow.owner == row.owner]
         amounts = [flow.amount_usd6 for flow in flows]
         minted = sum(mint.args.value for mint in mints if mint.args.to == row.owner)
-        assert sum(amounts) == coin.functions.balanceOf(row.owner).call() - minted
+        cash = sum(flow.amount_usd6 for flow in flows if not flow.is_transfer)
+        assert cash == coin.functions.balanceOf(row.owner).call() - minted
         assert row.value_usd6 == 0
         if row.irr_bps is not None and row.received_usd6:
             # pyxirr counts whole days, so each of its days stands for an hour here.
@@ -97,8 +98,8 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     assert rows[ALICE].value_usd6 < 40_000 * USD
     bid = platform.as_account(DAN).buy("SPV", 100, price=120).send()
     rows = rows_of(platform)
-    assert rows[CAROL].value_usd6 == 12_000 * USD
-    assert [owner for owner, row in rows.items() if "bid" in row.value_basis] == [CAROL]
+    assert rows[CAROL].value_usd6 == 8_000 * USD
+    assert platform.portfolio(CAROL).total.bid_usd6 == 12_000 * USD
     assert len(platform.balance(DAN).offers) == 1
     platform.as_account(DAN).cancel(bid).send()
     assert platform.portfolio(DAN).offers == []
@@ -116,7 +117,8 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     # 11 %, compounded daily.
     assert rows[BANK].irr_bps == pytest.approx(1_163, abs=1)
     assert rows[CAROL].irr_bps < 0
-    assert (rows[DAN].invested_usd6, rows[DAN].irr_bps, rows[BOB].irr_bps) == (None, None, None)
+    assert (rows[DAN].invested_usd6, rows[DAN].irr_bps) == (None, None)
+    assert rows[BOB].irr_bps < 0
     assert_flows_explain_wallets_and_rates(platform)
     assert platform.returns("SPV", owner=ALICE).rows == [rows[ALICE]]
     printed = json.loads(run(platform, "cluster returns SPV --json"))

@@ -203,13 +203,15 @@ def test_outlook__all_income_invoiced__says_so_in_words(aged, visitor):
 @pytest.mark.parametrize("who", [ALICE, BOB])
 def test_portfolio__gain_and_annual_return__equal_the_ledger(aged, visitor, who):
     portfolio = aged.platform.portfolio(who)
-    value = sum(shares[who] for shares in aged.shares.values()) * BID * USD
+    # Every purchase cost more than the shares' present book value.
+    value = sum(aged.book_usd6(symbol) * aged.shares[symbol][who] for symbol in SYMBOLS)
     flows = [flow for flow in (*aged.flows[who], (aged.now(), value)) if flow[1]]
     invested = -sum(min(usd6, 0) for _, usd6 in flows)
     gain = sum(usd6 for _, usd6 in flows)
     total = portfolio.total
 
     assert total.paid_usd6 == invested
+    assert total.bid_usd6 == sum(shares[who] for shares in aged.shares.values()) * BID * USD
     # The ledger counts income at its distribution, a day before it has streamed.
     assert total.current_gain_usd6 == pytest.approx(gain, abs=invested / 1_000)
     assert total.paid_back_bps == pytest.approx(
@@ -320,8 +322,8 @@ def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
 
     before, _ = gains(EVE)
     aged.trade(EVE, "FIN", 100, ASK)
-    spread = 100 * (ASK - BID) * USD if has_bids else 0
-    assert gains(EVE)[0] == pytest.approx(before - spread, abs=USD)
+    premium = 100 * max(ASK * USD - aged.book_usd6("FIN"), 0)
+    assert gains(EVE)[0] == pytest.approx(before - premium, abs=USD)
 
     before = [*gains(ALICE), *gains(EVE)]
     platform.as_account(ALICE).claim().send()

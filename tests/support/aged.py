@@ -152,6 +152,22 @@ class Aged:
         self.shares[symbol][who] -= shares
         self.shares[symbol][receiver] += shares
 
+    def book_usd6(self, symbol):
+        """A share's book value, from the contracts' state."""
+        cluster_id = SYMBOLS.index(symbol) + 1
+        now = int(self.now().timestamp())
+
+        def read(name, function, *arguments):
+            contract = self.platform.contract(name)
+            typed = contract.w3.eth.contract(contract.address, abi=contract.abi, decode_tuples=True)
+            return typed.functions[function](cluster_id, *arguments).call()
+
+        spec, _ = read("ClusterRegistry", "specAt", now // 3_600)
+        age = now - 3_600 * read("ClusterRegistry", "cluster").firstEpoch
+        hardware = spec.pricePaidUsd6 * (1 - age / spec.depreciationLifeSeconds)
+        *_, debt = self.debt[symbol].values()
+        return (hardware + read("Waterfall", "state").reserveAssigned - debt) / SUPPLY[symbol]
+
     def hours_by_month(self, symbol):
         """Map each month to the simulated day of each of its hours."""
         months = defaultdict(list)

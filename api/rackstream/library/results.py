@@ -335,6 +335,7 @@ class Statement(Result):
     paid: StatementPart
     interest_paid: StatementPart
     trades: StatementPart
+    losses: StatementPart
     transfers: list[_StatementRow]
     balances: list[_StatementRow]
     months: list[_StatementRow]

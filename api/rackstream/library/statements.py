@@ -86,7 +86,7 @@ def table(statement: IncomeStatement) -> Table:
     """Tabulate a statement by month, omitting months without income or payments."""
     columns = statement.amounts
     rates = statement.rates
-    for title in ("interest paid", "trades"):
+    for title in ("interest paid", "trades", "losses"):
         if not columns[title]:
             del columns[title]
 

@@ -79,6 +79,8 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
     files = write(statement, kind, path or Path(name))
     interest = statement.interest_paid_usd6
     charged = f", {exact_dollars(interest)} of interest paid" if interest else ""
+    if statement.losses:
+        charged += f", {exact_dollars(statement.lost_usd6)} of capital lost"
     period = statement.period
     days = f"{period.first} to {period.last}"
     if statement.until == statement.block_at:

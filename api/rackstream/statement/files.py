@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 KINDS: Final = ("xlsx", "csv", "json")
 
 _RECONCILING: Final = ("transfers", "balances", "months")
-_OPTIONAL: Final = ("interest paid", "trades", *_RECONCILING)
+_OPTIONAL: Final = ("interest paid", "trades", "losses", *_RECONCILING)
 """The tables that get a file or a sheet only if they have rows."""
 
 _TITLES: Final = {
@@ -118,6 +118,7 @@ def to_json(statement: IncomeStatement) -> dict[str, Any]:
         "loanWallets": list(statement.loan_wallets),
         "interestPaid": table("interest paid"),
         "trades": table("trades"),
+        "losses": table("losses"),
         **{title: objects(title) for title in _RECONCILING},
     }
 
@@ -245,6 +246,9 @@ def _summary(statement: IncomeStatement) -> Iterable[Row]:
     if statement.interest_paid:
         yield ()
         yield f"Interest paid in the {span} (US dollars)", decimal(statement.interest_paid_usd6)
+    if statement.losses:
+        yield ()
+        yield "Capital lost (US dollars)", decimal(statement.lost_usd6)
     if statement.trades:
         yield ()
         yield ("Trades has purchases, sales and refunds, for gains. Its sales are also paid out.",)

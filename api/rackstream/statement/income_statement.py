@@ -113,6 +113,16 @@ class Balance:
 
 
 @dataclass(frozen=True, slots=True)
+class Loss:
+    """The principal, or the cost of the shares, that a cluster did not return when it retired."""
+
+    day: date
+    cluster_id: ClusterId
+    kind: str
+    amount_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
 class MonthTotal:
     """The sums of one token's rows in a month, such as "2027-03"."""
 
@@ -157,6 +167,7 @@ class IncomeStatement:
     transfers: Sequence[Transfer] = ()
     balances: Sequence[Balance] = ()
     months: Sequence[MonthTotal] = ()
+    losses: Sequence[Loss] = ()
 
     @property
     def period(self) -> Period:
@@ -176,6 +187,7 @@ class IncomeStatement:
             "paid out": [(row.at.date(), row.amount_usd6) for row in self.paid],
             "interest paid": [(row.at.date(), row.amount_usd6) for row in self.interest_paid],
             "trades": [(row.at.date(), row.entry.usd6) for row in self.trades],
+            "losses": [(row.day, row.amount_usd6) for row in self.losses],
         }
 
     @property
@@ -200,6 +212,10 @@ class IncomeStatement:
     @property
     def paid_usd6(self) -> int:
         return sum(payout.amount_usd6 for payout in self.paid)
+
+    @property
+    def lost_usd6(self) -> int:
+        return sum(loss.amount_usd6 for loss in self.losses)
 
     @property
     def interest_paid_usd6(self) -> int:

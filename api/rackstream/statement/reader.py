@@ -25,10 +25,10 @@ from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
 from rackstream.features.history.books import Dated
 from rackstream.features.offerings.contract import Offering
-from rackstream.features.portfolios.account import AccountReader
 from rackstream.features.portfolios.earnings import ShareLedger
 from rackstream.features.portfolios.holdings.movements import Movement, movements_of
 from rackstream.features.portfolios.ledger import LedgerEntry
+from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
 from rackstream.statement.balances import balance_of, month_totals, transfers_of
@@ -45,6 +45,7 @@ from rackstream.statement.income_statement import (
     days_of,
 )
 from rackstream.statement.loans import LoanPayouts
+from rackstream.statement.losses import read_losses
 from rackstream.statement.share_loans import ShareLoanPayments
 from rackstream.types import Address, ClusterId, Digest
 
@@ -77,7 +78,8 @@ class StatementReader(EventReader):
         interest = list[Payout]()
         transfers = list[Transfer]()
         balances = list[Balance]()
-        accounts = AccountReader(self._platform)
+        portfolios = PortfolioReader(self._platform)
+        accounts = portfolios.accounts
         pledged = None
         if self._platform.deployment.find(ShareLoans.ABI) is not None:
             pledged = ShareLoanPayments(self._platform, period, to.number)
@@ -118,7 +120,7 @@ class StatementReader(EventReader):
                 interest += charged
         loans = list[list[Payout]]()
         if self._platform.deployment.find(Offering.ABI) is not None:
-            lent = LoanPayouts(self._platform, to.number)
+            lent = LoanPayouts(self._platform, to)
             loans = [payouts async for payouts in lent.of(wallets, period)]
         if pledged is not None:
             received = [await pledged.read_lender(wallet) for wallet in sorted(wallets)]
@@ -139,6 +141,7 @@ class StatementReader(EventReader):
             transfers=sorted(transfers, key=lambda transfer: transfer.movement.time),
             balances=balances,
             months=month_totals(earned, paid),
+            losses=await read_losses(portfolios, to, holder, period),
             zone=period.zone.key,
             chain_id=self._platform.chain_id,
             block=to.number,

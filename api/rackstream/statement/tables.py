@@ -12,6 +12,7 @@ from rackstream.features.portfolios.rates import MISSING
 from rackstream.statement.income_statement import (
     Balance,
     IncomeStatement,
+    Loss,
     MonthTotal,
     Payout,
     Trade,
@@ -23,6 +24,7 @@ PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to",
 TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
 """The columns of the trades table. Outgoing shares and dollars are negative."""
 
+LOSSES: Final = ("day", "cluster", "kind", "usd", "units")
 TRANSFERS: Final = ("moved_at", "cluster", "share", "kind", "shares", "counterparty", "transaction")
 BALANCES: Final = (
     "cluster",
@@ -86,6 +88,10 @@ def trade_rows(trades: Iterable[Trade]) -> list[Row]:
     ]
 
 
+def _loss_row(loss: Loss) -> Row:
+    return loss.day, loss.cluster_id, str(loss.kind), *_money(loss.amount_usd6)
+
+
 def _transfer_row(transfer: Transfer) -> Row:
     movement = transfer.movement
     return (
@@ -127,6 +133,7 @@ def tables_of(
         "paid out": (PAID, paid_rows(statement.paid)),
         "interest paid": (PAID, paid_rows(statement.interest_paid)),
         "trades": (TRADES, trade_rows(statement.trades)),
+        "losses": (LOSSES, list(map(_loss_row, statement.losses))),
     }
     if rates := statement.rates:
         source = {"rate_source": rates.source} if names_rate_source else {}

@@ -6,7 +6,7 @@ If there is no index, or it cannot be read, the pages leave these sections out.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import Final
@@ -105,6 +105,7 @@ async def account_history(
     account: Address,
     holdings: Sequence[HoldingReading] = (),
     span: str = "",
+    loan_wallets: Iterable[Address] = (),
 ) -> AccountHistory | None:
     """Read an account's income since the oldest cluster of `holdings` went live."""
     if queries is None:
@@ -120,12 +121,16 @@ async def account_history(
             midnights = [day * SECONDS_A_DAY for day in range(today - DAYS + 1, today + 2)]
             starts = month_starts(min([now, *live_at]), now)
             bounds = {_date(second): second for second in sorted({*starts, *midnights})}
-            found = await index.account_periods(account, list(bounds), position)
+            found = [
+                period
+                for wallet in {account, *loan_wallets}
+                for period in await index.account_periods(wallet, list(bounds), position)
+            ]
             payments = await index.payments(account, limit=NEWEST_PAYMENTS + 1)
     except (StoreUnavailable, NotStarted) as error:
         _left_out(error)
         return None
-    earned = [(bounds[row.day], row.shares_usd6) for row in found if row.shares_usd6]
+    earned = sorted((bounds[row.day], row.shares_usd6) for row in found if row.shares_usd6)
     if not earned and not payments:
         return None
     first = earned[0][0] if earned else now

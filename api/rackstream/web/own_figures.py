@@ -49,7 +49,7 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     row = next((row for row in account.page.rows if row.cluster.reading.id == cluster_id), None)
     share = await site.platform.share(cluster_id) if row else None
     free = await share.read("availableBalanceOf", owner) if share else 0
-    per_day = await reader.per_day_down(reading, row) if row else None
+    per_day = await reader.per_day_down(reading, account, cluster_id)
     html = site.render(
         "position.html", owner=owner, positions=own, total=total_of(own), per_day=per_day
     )

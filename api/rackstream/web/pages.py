@@ -105,7 +105,8 @@ async def get_portfolio(
         site.get(ShareLoanCache).unsettled_in_time(reading.block, owner),
         in_time("account", reader.accounts.read(reading, owner), _PATIENCE_SECONDS),
     )
-    history = await account_history(site.find(IndexQueries), owner, holdings, span)
+    wallets = account.wallets if account else ()
+    history = await account_history(site.find(IndexQueries), owner, holdings, span, wallets)
     portfolio = portfolio_page(owner, holdings, reading.block.time)
     rates = None
     rate_problem = None

@@ -9,7 +9,8 @@ from __future__ import annotations
 from rackstream.dev.scenario.offered_cluster import DELIVERY_DAYS, LATEST_DAYS, OPEN_DAYS
 from rackstream.dev.scenario.outcome import LifeOutcome
 from rackstream.dev.scenario.plan import DAY, LIFE_SECONDS, MONTH_SECONDS, TEST_DAYS, LifeEnding
-from rackstream.domain.revenue.debt_service import hardware_value_down
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.revenue.debt_service import first_floor_up, hardware_value_down
 from rackstream.domain.revenue.rate_of_return import CashFlow, irr_bps
 
 _CLOSES_AT = -(DELIVERY_DAYS + TEST_DAYS) * DAY
@@ -28,8 +29,7 @@ def holders_value_usd6(outcome: LifeOutcome) -> int:
     """The lower of the shares' cost and their book value, or 0 if the cluster has ended."""
     if outcome.ending is not LifeEnding.RUNNING:
         return 0
-    debt = sum(lender.still_owed for lender in outcome.lenders)
-    book = max(_hardware_usd6(outcome) + outcome.reserve - debt, 0)
+    book = _balance_sheet(outcome).equity_usd6
     return min(book, sum(investor.paid for investor in outcome.investors))
 
 
@@ -53,18 +53,21 @@ def lender_irr_bps(outcome: LifeOutcome, index: int) -> int | None:
 def _loan_value_usd6(outcome: LifeOutcome, index: int) -> int:
     if outcome.ending is not LifeEnding.RUNNING:
         return 0
-    owed = outcome.lenders[index].still_owed
-    if not outcome.months[-1].is_default:
-        return owed
-    senior = sum(lender.still_owed for lender in outcome.lenders[:index])
-    return min(owed, max(_hardware_usd6(outcome) - senior, 0))
+    return _balance_sheet(outcome).covered_down(index, outcome.lenders[index].still_owed)
 
 
-def _hardware_usd6(outcome: LifeOutcome) -> int:
+def _balance_sheet(outcome: LifeOutcome) -> BalanceSheet:
+    price = outcome.plan.price_usd6
     age = _end(outcome) + TEST_DAYS * DAY
-    return hardware_value_down(
-        outcome.plan.price_usd6, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
+    hardware = hardware_value_down(
+        price, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
     )
+    return BalanceSheet(
+        hardware_usd6=hardware,
+        reserve_usd6=outcome.reserve,
+        debts_usd6=[lender.still_owed for lender in outcome.lenders],
+        forced_sale_usd6=first_floor_up(hardware, price) if outcome.months[-1].is_default else None,
+    ).impaired()
 
 
 def _end(outcome: LifeOutcome) -> int:

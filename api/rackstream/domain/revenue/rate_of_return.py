@@ -41,8 +41,10 @@ def irr_bps(flows: Sequence[CashFlow]) -> int | None:
     """Return the annual rate at which the flows' present value is zero, rounded to nearest.
 
     Flows that change sign several times can have several such rates. The search starts at zero, and
-    goes up for a gain and down for a loss. A loss that no rate explains is −100 %. Returns None if
-    nothing was paid, the flows span less than MIN_DAYS, or no rate explains a gain.
+    goes up for a gain and down for a loss. They can also have none, such as after a quick sale at a
+    profit and a new purchase. Money then earns the rate only while it is invested. A loss that no
+    rate explains is −100 %. Returns None if nothing was paid, the flows span less than MIN_DAYS, or
+    no rate explains a gain.
     """
     if not is_long_enough(flows) or all(flow.usd6 >= 0 for flow in flows):
         return None
@@ -53,23 +55,25 @@ def irr_bps(flows: Sequence[CashFlow]) -> int | None:
     # A loss is a gain with the signs reversed, and with time running backwards.
     mirrored = sorted(CashFlow(sign * flow.time, sign * flow.usd6) for flow in flows if flow.usd6)
     with localcontext(Context(prec=34)):
-        rate = _first_root(mirrored)
+        rate = _first_root(mirrored) or _first_root(mirrored, is_surplus_idle=True)
         if rate is None:
             return None if gain > 0 else -BPS
         return round((sign * rate * YEAR_SECONDS).exp() * BPS) - BPS
 
 
-def _first_root(flows: Sequence[CashFlow]) -> Decimal | None:
-    """Find a positive rate that discounts these flows from a positive sum to zero."""
-    steps = [(later.time - flow.time, flow.usd6) for flow, later in pairwise(flows)]
+def _first_root(flows: Sequence[CashFlow], *, is_surplus_idle: bool = False) -> Decimal | None:
+    """Find a positive rate that compounds these flows from a positive sum to zero."""
+    steps = [(later.time - flow.time, later.usd6) for flow, later in pairwise(flows)]
 
     def is_too_low(rate: Decimal) -> bool:
-        per_second = (-rate).exp()
-        discounts = {gap: per_second**gap for gap in {gap for gap, _ in steps}}
-        present_value = Decimal(flows[-1].usd6)
-        for gap, usd6 in reversed(steps):
-            present_value = present_value * discounts[gap] + usd6
-        return present_value > 0
+        per_second = rate.exp()
+        growth = {gap: per_second**gap for gap in {gap for gap, _ in steps}}
+        balance = Decimal(flows[0].usd6)
+        for gap, usd6 in steps:
+            if balance < 0 or not is_surplus_idle:
+                balance *= growth[gap]
+            balance += usd6
+        return balance > 0
 
     low = Decimal(0)
     high = _FIRST_RATE

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
-from heapq import merge
+from functools import cached_property, partial
 from itertools import accumulate
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -18,16 +17,17 @@ from typing import Final, NamedTuple
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterSpec
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_replay import DebtReplay
-from rackstream.domain.revenue.debt_service import hardware_value_down
-from rackstream.domain.revenue.earned_income import IncomeIndex
+from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.cache import LoanCache
-from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.formatting import UNIT
-from rackstream.types import EPOCH_SECONDS, Address, ClusterId
+from rackstream.features.loans.reader.loans import LoanReading, LoansReading, depreciated_down
+from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 8
 _TIME: Final = attrgetter("time")
@@ -53,14 +53,14 @@ def sum_of(events: Sequence[Dated], field: str) -> int:
 
 @dataclass(frozen=True, kw_only=True)
 class Books:
-    """A cluster's money events, oldest first. `debts` has each loan's rate and events."""
+    """A cluster's money events, oldest first. `debts` has each loan with its events."""
 
     cluster: ClusterReading
     loans: LoansReading | None
     distributions: Sequence[Dated]
     transfers: Sequence[Dated]
     reserve_draws: Sequence[Dated]
-    debts: Sequence[tuple[int, Sequence[Dated]]]
+    debts: Sequence[tuple[LoanReading, Sequence[Dated]]]
 
     def supply_at(self, time: int) -> int:
         return self._supplies[bisect_right(self.transfers, time, key=_TIME)]
@@ -71,52 +71,70 @@ class Books:
 
     def debts_up(self, times: Sequence[int]) -> list[int]:
         """Return the principal and interest owed at each of the ascending times."""
-        if not self.debts:
-            return [0] * len(times)
+        return [sum(debts) for debts in self._debts_by_loan(times)]
+
+    def _debts_by_loan(self, times: Sequence[int]) -> Iterator[list[int]]:
+        """Income reduces the debts when it is assigned, which can be before a loan books it. Until
+        then, it counts for the most senior loan."""
         assigned = accumulate(
             sum_of(period, "tranchesUsd6") for period in in_periods(self.distributions, times)
         )
-        loans = (_due_from_waterfall(rate_bps, events, times) for rate_bps, events in self.debts)
-        return [sum(due) - paid for paid, *due in zip(assigned, *loans, strict=True)]
+        replays = [_owed_and_booked(loan, events, times) for loan, events in self.debts]
+        for assigned_usd6 in assigned:
+            loans = [next(replay) for replay in replays]
+            unbooked_usd6 = assigned_usd6 - sum(booked for _, booked in loans)
+            debts = []
+            for owed_usd6, _ in loans:
+                debts.append(max(owed_usd6 - unbooked_usd6, 0))
+                unbooked_usd6 = max(unbooked_usd6 - owed_usd6, 0)
+            yield debts
 
-    def book_values_down(self, times: Sequence[int]) -> Iterator[int]:
-        """Yield a whole share's book value at each of the ascending times."""
+    def balance_sheets(
+        self, times: Sequence[int], specs: Sequence[ClusterSpec]
+    ) -> Iterator[BalanceSheet]:
+        """Yield the balance sheet at each of the ascending times, given the specification then.
+
+        Past auctions are not replayed: a forced sale counts at the first auction's floor.
+        """
+        cluster = self.cluster.registered
+        hardware = self.loans.hardware if self.loans else None
         reserve_usd6 = 0
-        undrawn_usd6 = self.loans.undrawn_usd6 if self.loans else 0
-        for time, debt_usd6, distributed, drawn in zip(
+        for time, spec, debts_usd6, distributed, drawn in zip(
             times,
-            self.debts_up(times),
+            specs,
+            self._debts_by_loan(times),
             in_periods(self.distributions, times),
             in_periods(self.reserve_draws, times),
             strict=True,
         ):
+            if 0 < cluster.last_epoch < epoch_at(time):
+                yield BalanceSheet(hardware_usd6=0, debts_usd6=debts_usd6, forced_sale_usd6=0)
+                continue
             reserve_usd6 += sum_of(distributed, "reserveUsd6") - sum_of(drawn, "amountUsd6")
-            equity_usd6 = self._hardware_down(time) + reserve_usd6 - debt_usd6 - undrawn_usd6
-            yield max(equity_usd6, 0) * UNIT // (self.supply_at(time) or 1)
+            hardware_usd6 = depreciated_down(cluster, spec, hardware, time)
+            floor_usd6 = first_floor_up(hardware_usd6, (hardware or spec).price_paid_usd6)
+            is_in_default = any(
+                loan.service.late_seconds(debt_usd6, time) > loan.state.terms.grace_seconds
+                for (loan, _), debt_usd6 in zip(self.debts, debts_usd6, strict=True)
+            )
+            yield BalanceSheet(
+                hardware_usd6=hardware_usd6,
+                reserve_usd6=reserve_usd6,
+                debts_usd6=debts_usd6,
+                undrawn_usd6=self._undrawn_usd6(time),
+                supply=self.supply_at(time),
+                forced_sale_usd6=floor_usd6 if is_in_default else None,
+            )
 
-    def income_indexes(self, times: Sequence[int]) -> Iterator[int]:
-        """Yield the `IncomeIndex` of a share unit at each of the ascending times."""
-        index = IncomeIndex()
-        events = merge(self.distributions, self.transfers, key=lambda dated: dated.event.position)
-        for end, period in zip(times, in_periods(list(events), times), strict=True):
-            for time, event in period:
-                if usd6 := event.fields.get("holdersUsd6"):
-                    index.fund(time, usd6)
-                elif event.name == "Transfer" and (units := _issued(event)):
-                    index.change_supply(time, units)
-            yield index.at(end)
+    def _undrawn_usd6(self, time: int) -> int:
+        if self.loans is None:
+            return 0
+        lent_usd6 = sum_of([lent for lent in self._payouts if lent.time <= time], "amountUsd6")
+        return self.loans.undrawn_usd6 + max(self.loans.financing.lent_usd6 - lent_usd6, 0)
 
-    def _hardware_down(self, time: int) -> int:
-        spec = self.cluster.spec
-        first = self.cluster.registered.first_epoch
-        hardware = self.loans.hardware if self.loans else None
-        return hardware_value_down(
-            (hardware or spec).price_paid_usd6,
-            accepted=min(hardware.accepted_gpus, spec.gpu_count) if hardware else 1,
-            planned=hardware.planned_gpus if hardware else 1,
-            age_seconds=time - first * EPOCH_SECONDS if first else 0,
-            life_seconds=spec.depreciation_life_seconds,
-        )
+    @cached_property
+    def _payouts(self) -> list[Dated]:
+        return [dated for _, events in self.debts for dated in events if dated.event.name == "Lent"]
 
 
 def _issued(transfer: DecodedEvent) -> int:
@@ -126,12 +144,11 @@ def _issued(transfer: DecodedEvent) -> int:
     return int(sign * fields["value"])
 
 
-def _due_from_waterfall(
-    rate_bps: int, events: Sequence[Dated], times: Sequence[int]
-) -> Iterator[int]:
-    """Yield a loan's debt plus what it has booked from the waterfall. Income reduces the debt when
-    it is assigned, which can be before it is booked."""
-    debt = DebtReplay(rate_bps)
+def _owed_and_booked(
+    loan: LoanReading, events: Sequence[Dated], times: Sequence[int]
+) -> Iterator[tuple[int, int]]:
+    """Yield a loan's debt, and the total that it has booked from the waterfall."""
+    debt = DebtReplay(loan.state.terms.rate_bps)
     booked_usd6 = 0
     for end, period in zip(times, in_periods(events, times), strict=True):
         for time, event in period:
@@ -144,7 +161,7 @@ def _due_from_waterfall(
             if event.name == "ServiceBooked":
                 booked_usd6 += usd6
         debt.advance(end)
-        yield debt.owed_up + booked_usd6
+        yield debt.owed_up, booked_usd6
 
 
 class BooksReader:
@@ -166,8 +183,7 @@ class BooksReader:
         )
         transfers = []
         if cluster.share:
-            share = self._platform.contract("ClusterShare", cluster.share.address)
-            transfers = await self._events(totals.share_supply(share, self._start), at)
+            transfers = await _dated(self._transfers(cluster.share.address), at)
         draws = []
         if cluster.income.reserve_drawn:
             draws = await self._events(totals.reserve_draws(self._platform, cluster_id), at)
@@ -178,22 +194,42 @@ class BooksReader:
             transfers=transfers,
             reserve_draws=draws,
             debts=[
-                (loan.state.terms.rate_bps, await self._events(self._turnover(loan.address), at))
-                for loan in (loans.loans if loans else ())
+                (loan, await self._events(self._turnover(loan.address), at))
                 if loan.state.lent_usd6
+                else (loan, [])
+                for loan in (loans.loans if loans else ())
             ],
         )
 
-    async def loan(self, address: Address, block: int) -> tuple[int, list[Dated]]:
-        """Read a loan's rate, and its payouts, repayments and transfers in their order."""
-        facility = Facility(self._platform.client, address)
-        state, turnover, transfers = await asyncio.gather(
-            facility.loan(block=block),
-            self._events(self._turnover(address), block),
-            self._events(totals.share_supply(facility, self._start), block),
-        )
-        events = merge(turnover, transfers, key=lambda dated: dated.event.position)
-        return state.terms.rate_bps, list(events)
+    async def balance_sheets(
+        self, reading: BlockReader, cluster_id: ClusterId, times: Iterable[int]
+    ) -> dict[int, BalanceSheet]:
+        """Map each of these times to the cluster's balance sheet then."""
+        ascending = sorted(set(times))
+        if not ascending:
+            return {}
+        spec_at = partial(self._platform.registry.spec_at, cluster_id, block=reading.block.number)
+        specs = []
+        spec, since = await spec_at(epoch_at(ascending[-1]))
+        for epoch in map(epoch_at, reversed(ascending)):
+            if epoch < since:
+                spec, since = await spec_at(epoch)
+            specs.append(spec)
+        books = await self.read(reading, cluster_id)
+        return dict(zip(ascending, books.balance_sheets(ascending, specs[::-1]), strict=True))
+
+    async def transfers_of(self, share: Address, wallets: set[Address], block: int) -> list[Dated]:
+        """Read a share's transfers from or to these wallets."""
+        followed = self._transfers(share)
+        return [
+            Dated(await followed.time_of(event), event)
+            for event in await followed.until(block)
+            if wallets & {event.fields["from"], event.fields["to"]}
+        ]
+
+    def _transfers(self, share: Address) -> FollowedEvents:
+        contract = self._platform.contract("ClusterShare", share)
+        return self._follow(totals.share_supply(contract, self._start))
 
     def _turnover(self, loan: Address) -> totals.Total:
         facility = Facility(self._platform.client, loan)
@@ -212,8 +248,11 @@ class BooksReader:
         )
 
     async def _events(self, total: totals.Total, block: int) -> list[Dated]:
+        return await _dated(self._follow(total), block)
+
+    def _follow(self, total: totals.Total) -> FollowedEvents:
         key = total.contract.address, total.cluster_id, total.what
-        return await _dated(self._followed.setdefault(key, FollowedEvents.of(total)), block)
+        return self._followed.setdefault(key, FollowedEvents.of(total))
 
 
 async def _dated(followed: FollowedEvents, block: int) -> list[Dated]:

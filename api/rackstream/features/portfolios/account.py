@@ -99,6 +99,14 @@ class AccountReading:
     def own_loans(self) -> list[LoanPosition]:
         return _own(self.borrowed, self.owner)
 
+    @property
+    def wallets(self) -> set[Address]:
+        """The account's own wallet and its loan wallets."""
+        return {self.owner, *(loan.history.wallet for loan in self.own_loans)}
+
+    def entries_in(self, cluster_id: int, *kinds: ledger.EntryKind) -> list[ledger.LedgerEntry]:
+        return [row for row in self.entries if row.cluster_id == cluster_id and row.kind in kinds]
+
 
 class AccountReader:
     """Reads everything that an account holds. Pages also use the cached readers in its attributes.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.features.share_loans.reader.book import ShareLoanBook
@@ -21,6 +22,10 @@ class EntryKind(StrEnum):
     REFUND = "refund"
     LOAN = "loan"
     SUPPORT = "debt payment"
+
+
+SUBSCRIBING: Final = (EntryKind.SUBSCRIPTION, EntryKind.WITHDRAWAL)
+TRADING: Final = (EntryKind.PURCHASE, EntryKind.SALE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,16 +12,16 @@ the cautious worth of `holdings/worth.py`. That module also says how transfers c
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import NamedTuple
 
-from rackstream.features.loans.reader.loans import LentReading
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.features.loans.reader.vehicles import PriceDivision
 from rackstream.features.portfolios.account import AccountReading
-from rackstream.features.portfolios.holdings.transfers import LoanTransfers, is_dust
-from rackstream.features.portfolios.holdings.worth import Basis
-from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
+from rackstream.features.portfolios.holdings.worth import Basis, ValuedTransfer
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
@@ -38,60 +38,136 @@ class PositionKind(StrEnum):
     SUPPORT = "paid for the cluster's loan"
 
 
+class ClusterValue(NamedTuple):
+    """What a cluster's shares and loans are valued by. A retired cluster's `sheet` has the money
+    that it has left in place of its hardware, and `streaming_usd6` is still on its way to the
+    holders. `leading_bid` is None unless that bid can win."""
+
+    id: ClusterId
+    sheet: BalanceSheet
+    leading_bid: PriceDivision | None = None
+    is_retired: bool = False
+    streaming_usd6: int = 0
+
+    @property
+    def is_in_default(self) -> bool:
+        return self.sheet.is_in_default and not self.is_retired
+
+    @property
+    def default_note(self) -> str:
+        usd6 = self.sheet.impaired().hardware_usd6
+        price = "the auction’s leading bid" if self.leading_bid else "the auction’s floor"
+        if usd6 == self.sheet.hardware_usd6:
+            price = "its book value"
+        return f"In default: the hardware counts at {price}, {dollars(usd6)}."
+
+
 class ShownSum(NamedTuple):
-    """A position's figures in whole cents, with the gain that they add up to."""
+    """A position's figures in whole cents, with the gain that they add up to. Loans against the
+    account's shares appear only in `borrowed_usd6`, net of repayments."""
 
     value_usd6: int
     taken_out_usd6: int
+    borrowed_usd6: int
     paid_usd6: int
     transferred_usd6: int
 
     @property
     def gain_usd6(self) -> int:
-        return self.value_usd6 + self.taken_out_usd6 - self.paid_usd6 - self.transferred_usd6
+        got_usd6 = self.value_usd6 + self.taken_out_usd6 + self.borrowed_usd6
+        return got_usd6 - self.paid_usd6 - self.transferred_usd6
+
+    @property
+    def terms(self) -> dict[str, int]:
+        """The amounts that lead from the value to the gain, by sign and name."""
+        terms = {"+ Withdrawn": self.taken_out_usd6, "− Invested": self.paid_usd6}
+        if usd6 := self.borrowed_usd6:
+            terms["+ Borrowed, net" if usd6 > 0 else "− Interest paid"] = abs(usd6)
+        if usd6 := self.transferred_usd6:
+            terms["− Transferred in" if usd6 > 0 else "+ Transferred out"] = abs(usd6)
+        return terms
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Position:
     """The cost, income and worth of one holding in a portfolio. A debt has a negative worth.
 
     Attributes:
         returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
+        borrowed_usd6, repaid_usd6: The parts of `returned_usd6` and `paid_usd6` that are a debt's.
         book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
-            the hardware's value covers is counted.
+            the hardware's book value covers is counted.
+        worth_usd6: The cautious worth.
         bid_usd6: The holding's sale value now. Shares are valued at the open bids, or at
             zero if there is no bid. In a default, the leading bid for the hardware is used.
-        is_cost_known: False if part of the holding was transferred in or out, at an unknown price.
+        lost_usd6: The principal, or the cost of the shares, that a retired cluster did not return.
+        waiting_usd6: The income and returned money that has not reached the account yet.
+        transferred_usd6, transferred_book_usd6: The worth and the book value of what was
+            transferred in, less that of what was transferred out.
+        is_cost_known: False if the account holds more or less than it paid for.
         units: The shares held, including pledged shares and those in a loan wallet.
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
-        transferred_usd6: The amount to subtract from the gain, to leave out transferred shares.
-        revaluation_usd6: The cautious worth, less the book value.
-        transferred_revaluation_usd6: The same difference for `transferred_usd6`.
-        waiting_usd6: The income and returned money that has not reached the account yet.
     """
 
     kind: PositionKind
     cluster_id: ClusterId
     paid_usd6: int
-    returned_usd6: int
-    income_usd6: int
-    book_usd6: int
-    bid_usd6: int
+    returned_usd6: int = 0
+    borrowed_usd6: int = 0
+    repaid_usd6: int = 0
+    income_usd6: int = 0
+    book_usd6: int = 0
+    worth_usd6: int = 0
+    bid_usd6: int = 0
+    lost_usd6: int = 0
+    waiting_usd6: int = 0
+    transferred_usd6: int = 0
+    transferred_book_usd6: int = 0
     is_cost_known: bool = True
     units: int = 0
     unbid_units: int = 0
     notes: Sequence[str] = ()
-    transferred_usd6: int = 0
-    waiting_usd6: int = 0
     is_in_default: bool = False
+    is_retired: bool = False
     basis: Basis = Basis.DUE
-    revaluation_usd6: int = 0
-    transferred_revaluation_usd6: int = 0
+
+    def with_note(self, note: str) -> Position:
+        return replace(self, notes=[*self.notes, note])
+
+    def with_transfers(self, transfers: Sequence[ValuedTransfer]) -> Position:
+        """Keep transfers out of the gain. If the cost stays unknown, the holding has no gain."""
+        if self.paid_usd6 and transfers:
+            book_usd6 = sum(transfer.book_usd6 for transfer in transfers)
+            return replace(
+                self,
+                transferred_usd6=sum(transfer.usd6 for transfer in transfers),
+                transferred_book_usd6=0 if self.is_cost_known else book_usd6,
+            ).with_note("Transfers count at their day’s value.")
+        if self.is_cost_known:
+            return self
+        return replace(
+            self,
+            transferred_usd6=self.worth_usd6 + self._net_cash_usd6,
+            transferred_book_usd6=self.book_usd6 + self._net_cash_usd6,
+        ).with_note("The gain excludes this holding: its cost is unknown.")
 
     @property
-    def worth_usd6(self) -> int:
-        return self.book_usd6 + self.revaluation_usd6
+    def _net_cash_usd6(self) -> int:
+        return self.income_usd6 + self.returned_usd6 - self.paid_usd6
+
+    @property
+    def invested_usd6(self) -> int:
+        return self.paid_usd6 - self.repaid_usd6
+
+    @property
+    def received_usd6(self) -> int:
+        return self.income_usd6 + self.returned_usd6 - self.borrowed_usd6
+
+    @property
+    def stake_usd6(self) -> int:
+        """The base of percentages: the money invested, plus what was transferred in."""
+        return self.invested_usd6 + max(self.transferred_usd6, 0)
 
     @property
     def current_value_usd6(self) -> int:
@@ -99,17 +175,15 @@ class Position:
 
     @property
     def current_gain_usd6(self) -> int | None:
-        """The gain at the cautious worth, without transfers. None if no cost is known at all."""
-        if not (self.is_cost_known or self.paid_usd6):
+        """The gain at the cautious worth. None if no cost is known at all."""
+        if not (self.is_cost_known or self.invested_usd6):
             return None
-        return self.known_gain_usd6 + self.revaluation_usd6 - self.transferred_revaluation_usd6
+        return self.worth_usd6 + self._net_cash_usd6 - self.transferred_usd6
 
     @property
     def paid_back_bps(self) -> int | None:
-        """Income and returned money, as a part of what was paid. None if the cost is unknown."""
-        if not (self.paid_usd6 and is_dust(self.transferred_usd6, self.paid_usd6)):
-            return None
-        return (self.income_usd6 + self.returned_usd6) * BPS // self.paid_usd6
+        """Income and returned money, as a part of the stake. None if nothing was invested."""
+        return self.received_usd6 * BPS // self.stake_usd6 if self.invested_usd6 else None
 
     @property
     def value_usd6(self) -> int:
@@ -123,18 +197,16 @@ class Position:
     def shown(self) -> ShownSum:
         return ShownSum(
             value_usd6=nearest_cent(self.current_value_usd6),
-            taken_out_usd6=nearest_cent(self.taken_out_usd6),
-            paid_usd6=nearest_cent(self.paid_usd6),
-            transferred_usd6=nearest_cent(
-                self.transferred_usd6 + self.transferred_revaluation_usd6
-            ),
+            taken_out_usd6=nearest_cent(self.taken_out_usd6 - self.borrowed_usd6),
+            borrowed_usd6=nearest_cent(self.borrowed_usd6 - self.repaid_usd6),
+            paid_usd6=nearest_cent(self.invested_usd6),
+            transferred_usd6=nearest_cent(self.transferred_usd6),
         )
 
     @property
     def known_gain_usd6(self) -> int:
-        """The gain at book value, excluding shares that were transferred in or out."""
-        got = self.book_usd6 + self.income_usd6 + self.returned_usd6
-        return got - self.paid_usd6 - self.transferred_usd6
+        """The gain at book value."""
+        return self.book_usd6 + self._net_cash_usd6 - self.transferred_book_usd6
 
     @property
     def gain_usd6(self) -> int | None:
@@ -151,16 +223,13 @@ class Position:
 
 def total_of(positions: Sequence[Position]) -> Position:
     """Add up positions. The result's kind and cluster have no meaning."""
-    names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
-    transferred = "transferred_usd6", "transferred_revaluation_usd6"
-    sums = {
-        name: sum(getattr(position, name) for position in positions)
-        for name in (*names, "waiting_usd6", "revaluation_usd6", *transferred)
-    }
-    is_known = all(position.is_cost_known for position in positions)
-    has_default = any(position.is_in_default for position in positions)
+    names = [field.name for field in fields(Position) if field.name.endswith(("_usd6", "_units"))]
     return Position(
-        PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, is_in_default=has_default, **sums
+        kind=PositionKind.SHARES,
+        cluster_id=ClusterId(0),
+        is_cost_known=all(position.is_cost_known for position in positions),
+        is_in_default=any(position.is_in_default for position in positions),
+        **{name: sum(getattr(position, name) for position in positions) for name in names},
     )
 
 
@@ -172,93 +241,6 @@ def held_units(account: AccountReading) -> Counter[ClusterId]:
     return units
 
 
-class Default(NamedTuple):
-    """A cluster in default. `debts_usd6` has each loan's debt, most senior first. `book_usd6` is
-    the money for the lenders if the GPUs are sold at book value. `bid_usd6` is the money for the
-    lenders if the leading bid wins."""
-
-    debts_usd6: Mapping[Address, int]
-    book_usd6: int
-    bid_usd6: int
-
-    def covered_down(self, lent: LentReading, usd6: int) -> int:
-        """Return what the lender would get if `usd6` repaid the loans in order of seniority."""
-        for address, debt in self.debts_usd6.items():
-            if address == lent.loan and debt:
-                return lent.owed_usd6 * min(max(usd6, 0), debt) // debt
-            usd6 -= debt
-        return 0
-
-
-def loans_in(
-    account: AccountReading, cluster_id: ClusterId
-) -> tuple[list[LentReading], list[LedgerEntry]]:
-    """Return an account's parts of a cluster's loans, and its deposits into them."""
-    deposits = [
-        entry
-        for entry in account.entries
-        if entry.cluster_id == cluster_id and entry.kind == EntryKind.LOAN
-    ]
-    return [loan for loan in account.loans if loan.cluster_id == cluster_id], deposits
-
-
-def value_loans(
-    account: AccountReading,
-    cluster_id: ClusterId,
-    default: Default | None,
-    *,
-    transfers: Mapping[LentReading, LoanTransfers],
-    is_retired: bool,
-) -> Position:
-    """Value an account's loans to one cluster. After it retires, only its reserve repays them."""
-
-    def worth_down(loan: LentReading) -> int:
-        if default:
-            return default.covered_down(loan, default.book_usd6)
-        return 0 if is_retired else loan.owed_usd6
-
-    loans, deposits = loans_in(account, cluster_id)
-    paid = -sum(entry.usd6 for entry in deposits)
-    owed = sum(loan.owed_usd6 for loan in loans)
-    received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
-    transferred = sum(
-        moved.excluded_down(loan, worth_down(loan)) for loan, moved in transfers.items()
-    )
-    notes = ["The gain excludes the part that was transferred."] if transfers else []
-    interest = 0
-    if is_dust(transferred, paid):
-        # Payments cover interest first.
-        accrued = owed + received - paid - transferred
-        interest = max(min(received, accrued), 0)
-    book = sum(map(worth_down, loans))
-    if is_retired:
-        if owed > book:
-            notes.append(f"{dollars(owed - book)} stayed unpaid.")
-        default = None
-    bid = book
-    if default and owed:
-        bid = sum(default.covered_down(loan, default.bid_usd6) for loan in loans)
-        notes.append(
-            f"In default: of the {dollars(owed)} owed, the hardware’s book value covers"
-            f" {dollars(book)}, and the bids for it {dollars(bid)}."
-        )
-    return Position(
-        kind=PositionKind.LOAN,
-        cluster_id=cluster_id,
-        paid_usd6=paid,
-        returned_usd6=received - interest,
-        income_usd6=interest,
-        book_usd6=book,
-        bid_usd6=bid,
-        notes=notes,
-        waiting_usd6=sum(loan.claimable_usd6 for loan in loans),
-        is_in_default=bool(default and owed),
-        basis=Basis.BOOK if default and book < owed else Basis.DUE,
-        is_cost_known=not transfers,
-        transferred_usd6=transferred,
-    )
-
-
 def value_support(account: AccountReading) -> Iterator[Position]:
     """Yield what the account paid of each cluster's debt, for example to end a default."""
     paid = Counter[ClusterId]()
@@ -266,15 +248,7 @@ def value_support(account: AccountReading) -> Iterator[Position]:
         if entry.kind is EntryKind.SUPPORT:
             paid[entry.cluster_id] -= entry.usd6
     for cluster_id, usd6 in paid.items():
-        yield Position(
-            kind=PositionKind.SUPPORT,
-            cluster_id=cluster_id,
-            paid_usd6=usd6,
-            returned_usd6=0,
-            income_usd6=0,
-            book_usd6=0,
-            bid_usd6=0,
-        )
+        yield Position(kind=PositionKind.SUPPORT, cluster_id=cluster_id, paid_usd6=usd6)
 
 
 def _debt_worth(loan: LoanPosition) -> int:
@@ -288,10 +262,18 @@ def value_borrowing(account: AccountReading) -> Iterator[Position]:
     """Yield a position for each loan against the account's shares. Interest counts as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
-        cluster_id = loan.history.id.cluster_id
         debt = _debt_worth(loan)
-        amounts = principal + interest, borrowed, 0, -debt, -debt
-        yield Position(PositionKind.BORROWED, cluster_id, *amounts)
+        yield Position(
+            kind=PositionKind.BORROWED,
+            cluster_id=loan.history.id.cluster_id,
+            paid_usd6=principal + interest,
+            repaid_usd6=principal + interest,
+            returned_usd6=borrowed,
+            borrowed_usd6=borrowed,
+            book_usd6=-debt,
+            worth_usd6=-debt,
+            bid_usd6=-debt,
+        )
 
 
 def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
@@ -304,7 +286,7 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
         lent, principal, interest = map(
             sum, zip(*(_flows(loan, lender) for loan in own), strict=True)
         )
-        worth = waiting = 0
+        worth = waiting = lost = 0
         for loan in (loan for loan in account.lent if loan.history.id.cluster_id == cluster_id):
             # Money that can be claimed counts as repaid. It pays the interest first.
             due = claimable.get(loan.history.id, 0)
@@ -313,6 +295,7 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
             principal += due - due_interest
             worth += _debt_worth(loan) - due
             waiting += due
+            lost += min(loan.debt_usd6 - _debt_worth(loan), loan.stored.principal_usd6)
         is_known = not any(entry.event.name == "Assigned" for loan in own for entry in loan.entries)
         position = Position(
             kind=PositionKind.LENT,
@@ -321,13 +304,16 @@ def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Posi
             returned_usd6=principal,
             income_usd6=interest,
             book_usd6=worth,
+            worth_usd6=worth,
             bid_usd6=worth,
+            lost_usd6=lost,
             waiting_usd6=waiting,
         )
         if not is_known:
-            notes = ["Gain from interest only: a loan was assigned."]
             usd6 = worth + principal - lent
-            position = replace(position, is_cost_known=False, notes=notes, transferred_usd6=usd6)
+            position = replace(
+                position, is_cost_known=False, transferred_usd6=usd6, transferred_book_usd6=usd6
+            ).with_note("Gain from interest only: a loan was assigned.")
         yield position
 
 

@@ -5,32 +5,38 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial
 from typing import Final
 
 from rackstream.chain import roles
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
-from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.figures import paid_to_holders
 from rackstream.features.history.books import BooksReader
-from rackstream.features.income.reader import HoldingRow, grown
+from rackstream.features.income.reader import grown
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.notices.protections import Protection
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.holdings.loan_position import LoanPart, value_loans
 from rackstream.features.portfolios.holdings.position import value_shares
 from rackstream.features.portfolios.holdings.reader import HoldingReader
-from rackstream.features.portfolios.holdings.worth import Lot, Prices
-from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.holdings.worth import Lot
+from rackstream.features.portfolios.ledger import SUBSCRIBING, TRADING
 from rackstream.features.portfolios.notices import WalletNotices
-from rackstream.features.portfolios.positions import Default, Position, held_units
+from rackstream.features.portfolios.positions import ClusterValue, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
-from rackstream.features.share_loans.reader.share_value import book_value_down
+from rackstream.features.share_loans.reader.share_value import balance_sheet
 from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.orders import Order
 from rackstream.formatting import UNIT
@@ -144,27 +150,24 @@ class PortfolioReader:
         self.notices = WalletNotices(self.accounts)
         self.offers = self.accounts.trades.reader
         self.books = BooksReader(platform, self.accounts.notices.loans)
-        self._holdings = HoldingReader(self.books, self.offers)
+        self.holdings = HoldingReader(platform, self.books)
 
     async def profile(self, reading: BlockReader, cluster_id: ClusterId) -> ClusterProfile:
         block = reading.block
         shared = self.accounts.notices
-        cluster, offering, members = await asyncio.gather(
+        cluster, (sheet, _), members = await asyncio.gather(
             reading.cluster(cluster_id),
-            shared.offerings.at(block, cluster_id),
+            self._balance_sheet(reading, cluster_id),
             shared.roles.members(block),
         )
-        loans = await shared.loans.loans(reading, cluster_id) if offering else None
         operators = [*members.of(roles.over(roles.OPERATOR, cluster_id))]
         if not operators:
             operators = [
                 await self.platform.registry.read("issuerOf", cluster_id, block=block.number)
             ]
         spec = cluster.spec
-        supply = cluster.share.supply if cluster.share else 0
-        book = book_value_down(cluster.registered, spec, cluster.income, loans, supply, block.time)
         return ClusterProfile(
-            cluster_id, tuple(sorted(operators)), spec.region, spec.gpu_model, book
+            cluster_id, tuple(sorted(operators)), spec.region, spec.gpu_model, sheet.per_share_down
         )
 
     async def valuation(
@@ -178,12 +181,10 @@ class PortfolioReader:
         units = held_units(account)
         page = account.page
         profiles = await map_concurrently(partial(self.profile, reading), sorted(+units), PARALLEL)
-        per_day = await map_concurrently(partial(self.per_day_down, reading), page.rows, PARALLEL)
-        known = {
-            row.cluster.reading.id: usd6
-            for row, usd6 in zip(page.rows, per_day, strict=True)
-            if usd6 is not None
-        }
+        per_day = await map_concurrently(
+            partial(self.per_day_down, reading, account), units, PARALLEL
+        )
+        known = {key: usd6 for key, usd6 in zip(units, per_day, strict=True) if usd6 is not None}
         return Valuation(
             holdings={
                 cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles
@@ -195,53 +196,28 @@ class PortfolioReader:
             per_day_usd6=None if None in per_day else known,
         )
 
-    async def per_day_down(self, reading: BlockReader, row: HoldingRow) -> int | None:
-        """Return a holding's part of its cluster's income per day; None if that is unknown."""
-        units = row.account.balance - row.account.assigned
-        if not units:
+    async def per_day_down(
+        self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId
+    ) -> int | None:
+        """Return an account's part of a cluster's income per day; None if that is unknown."""
+        rows = (row for row in account.page.rows if row.cluster.reading.id == cluster_id)
+        units = held_units(account)[cluster_id] - sum(row.account.assigned for row in rows)
+        cluster = await reading.cluster(cluster_id)
+        if not (units and cluster.share) or cluster.registered.status is ClusterStatus.RETIRED:
             return 0
         shared = self.accounts.notices
-        cluster = row.cluster.reading
         payers = await shared.payers.find(reading, cluster.id)
         income = await read_holder_income(reading, cluster, payers, shared.loans)
-        return income.per_day_usd6 * units // row.share.supply if income else None
+        return income.per_day_usd6 * units // cluster.share.supply if income else None
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
         """Compute the cost, worth and gain of each of the account's holdings, sorted by cluster."""
-        units = held_units(account)
-        block = reading.block
-
-        async def shares(cluster_id: ClusterId) -> Position:
-            bids = await self.accounts.trades.best_offers(
-                block, cluster_id, is_sale=False, taker=account.owner
-            )
-            profile, takes, holding = await asyncio.gather(
-                self.profile(reading, cluster_id),
-                Order(cluster_id, False, units[cluster_id]).fill(bids),
-                self._holdings.read(reading, account, cluster_id),
-            )
-            prices = Prices(profile.book_usd6, [Lot(take.units, take.cost_usd6) for take in takes])
-            if cluster_id in account.proceeds_usd6:
-                prices = Prices(await self._due_per_share_down(reading, account, cluster_id))
-            auction_usd6 = await self._auction_price_down(reading, cluster_id)
-            return value_shares(
-                account, cluster_id, holding=holding, prices=prices, auction_usd6=auction_usd6
-            )
-
-        held = {*units, *(row.reading.cluster_id for row in account.subscriptions)}
-        traded = EntryKind.PURCHASE, EntryKind.SALE
-        held |= {entry.cluster_id for entry in account.entries if entry.kind in traded}
-        found = await map_concurrently(shares, held, PARALLEL)
-        for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
-            is_retired = cluster.registered.status is ClusterStatus.RETIRED
-            default = await (self._leftover if is_retired else self._default)(reading, cluster.id)
-            transfers = await self._holdings.loan_transfers(account, cluster.id)
-            found.append(
-                positions.value_loans(
-                    account, cluster.id, default, transfers=transfers, is_retired=is_retired
-                )
-            )
-        book = await self.accounts.share_loans.book(block)
+        held = {*held_units(account), *(row.reading.cluster_id for row in account.subscriptions)}
+        held |= {entry.cluster_id for entry in account.entries if entry.kind in TRADING}
+        lent = {loan.cluster_id for loan in account.loans}
+        found = await map_concurrently(partial(self._shares, reading, account), held, PARALLEL)
+        found += await map_concurrently(partial(self._loans, reading, account), lent, PARALLEL)
+        book = await self.accounts.share_loans.book(reading.block)
         found += [*positions.value_borrowing(account), *positions.value_lending(account, book)]
         found += positions.value_support(account)
         return sorted(found, key=lambda position: position.cluster_id)
@@ -254,41 +230,80 @@ class PortfolioReader:
         read = partial(self.accounts.notices.protections, reading)
         return dict(zip(held, await map_concurrently(read, held, PARALLEL), strict=True))
 
-    async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
-        """Return what an auction's leading bid would pay per share; None if no bid can win."""
-        sale = await self.accounts.notices.sale(reading.block, cluster_id)
-        division = sale.winning_division(reading.block.time) if sale else None
-        share = (await reading.cluster(cluster_id)).share
-        return division.holders_usd6 * UNIT // (share.supply or 1) if division and share else None
-
-    async def _due_per_share_down(
+    async def _shares(
         self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId
-    ) -> int:
-        """Return what a retired cluster will still pay per share, apart from the sale's price."""
-        share = (await reading.cluster(cluster_id)).share
-        if share is None or not share.supply:
-            return 0
-        left = await self._leftover(reading, cluster_id)
-        after_lenders_usd6 = max(left.book_usd6 - sum(left.debts_usd6.values()), 0)
+    ) -> Position:
+        offers = await self.accounts.trades.best_offers(
+            reading.block, cluster_id, is_sale=False, taker=account.owner
+        )
+        cluster, takes = await asyncio.gather(
+            self._value(reading, account, cluster_id),
+            Order(cluster_id, False, held_units(account)[cluster_id]).fill(offers),
+        )
+        entries = account.entries_in(cluster_id, *SUBSCRIBING, *TRADING)
+        holding = None
+        if any(entry.units > 0 for entry in entries):
+            # The portfolio and its warnings must be shown even if the node omits events.
+            with suppress(MissingEvents):
+                holding = await self.holdings.shares(
+                    reading, account, cluster_id, wallets=account.wallets, entries=entries
+                )
+        bids = Lot(sum(take.units for take in takes), sum(take.cost_usd6 for take in takes))
+        return value_shares(account, cluster, holding, bids)
+
+    async def _loans(
+        self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId
+    ) -> Position:
+        _, loans = await self._balance_sheet(reading, cluster_id)
+        parts = []
+        for lent in (lent for lent in account.loans if lent.cluster_id == cluster_id):
+            part = LoanPart(lent, list(loans.debts_usd6).index(lent.loan) if loans else 0)
+            with suppress(MissingEvents):
+                part = await self.holdings.loan(reading, lent, account.owner, part.seniority)
+            parts.append(part)
+        return value_loans(account, await self._value(reading, account, cluster_id), parts)
+
+    async def _balance_sheet(
+        self, reading: BlockReader, cluster_id: ClusterId
+    ) -> tuple[BalanceSheet, LoansReading | None]:
+        block = reading.block
+        shared = self.accounts.notices
+        cluster, offering = await asyncio.gather(
+            reading.cluster(cluster_id), shared.offerings.at(block, cluster_id)
+        )
+        loans = await shared.loans.loans(reading, cluster_id) if offering else None
+        supply = cluster.share.supply if cluster.share else 0
+        sheet = balance_sheet(
+            cluster.registered, cluster.spec, cluster.income, loans, supply, block.time
+        )
+        return sheet, loans
+
+    async def _value(
+        self, reading: BlockReader, account: AccountReading, cluster_id: ClusterId
+    ) -> ClusterValue:
+        sheet, loans = await self._balance_sheet(reading, cluster_id)
+        cluster = await reading.cluster(cluster_id)
+        if cluster.registered.status is ClusterStatus.RETIRED:
+            return _retired(cluster, sheet, account)
+        sale = await self.accounts.notices.sale(reading.block, cluster_id)
+        leading_bid = sale.winning_division(reading.block.time) if sale else None
+        if loans and any(loan.is_in_default for loan in loans.loans):
+            usd6 = first_floor_up(loans.value_usd6, loans.hardware.price_paid_usd6)
+            if sale:
+                usd6 = sale.bids[0].amount_usd6 if leading_bid else sale.floor_usd6 or usd6
+            sheet = replace(sheet, forced_sale_usd6=usd6)
+        return ClusterValue(cluster_id, sheet, leading_bid)
+
+
+def _retired(cluster: ClusterReading, sheet: BalanceSheet, account: AccountReading) -> ClusterValue:
+    """Value a retired cluster at what its next distribution has after costs."""
+    income = cluster.income
+    reserve_usd6 = income.reserve_assigned - income.reserve_drawn
+    left_usd6 = max(reserve_usd6 + income.undistributed - income.operator_shortfall, 0)
+    streaming_usd6 = 0
+    if cluster.share:
         # A command extrapolates the account's income beyond the block.
         now = max((row.claimable.rates[0].since for row in account.page.rows), default=0)
-        streaming = grown(paid_to_holders(share, reading.block.time), now)
-        return (after_lenders_usd6 + streaming.to_come) * UNIT // share.supply
-
-    async def _leftover(self, reading: BlockReader, cluster_id: ClusterId) -> Default:
-        """Read a retired cluster's debts, and what its next distribution has after costs."""
-        income = (await reading.cluster(cluster_id)).income
-        loans = await self.accounts.notices.loans.loans(reading, cluster_id)
-        reserve_usd6 = income.reserve_assigned - income.reserve_drawn
-        usd6 = max(reserve_usd6 + income.undistributed - income.operator_shortfall, 0)
-        return Default(loans.debts_usd6 if loans else {}, usd6, usd6)
-
-    async def _default(self, reading: BlockReader, cluster_id: ClusterId) -> Default | None:
-        shared = self.accounts.notices
-        block = reading.block
-        loans = await shared.loans.loans(reading, cluster_id)
-        if loans is None or not any(loan.is_in_default for loan in loans.loans):
-            return None
-        sale = await shared.sale(block, cluster_id)
-        division = sale.winning_division(block.time) if sale else None
-        return Default(loans.debts_usd6, loans.value_usd6, division.lenders_usd6 if division else 0)
+        streaming_usd6 = grown(paid_to_holders(cluster.share, account.block.time), now).to_come
+    sheet = replace(sheet, hardware_usd6=left_usd6, forced_sale_usd6=left_usd6)
+    return ClusterValue(cluster.id, sheet, is_retired=True, streaming_usd6=streaming_usd6)

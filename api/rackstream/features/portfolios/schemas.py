@@ -44,18 +44,29 @@ class PositionAmounts(Model):
     gain_usd6: SignedInteger | None = Field(
         description="Null if a transfer makes the cost unknown."
     )
-    known_gain_usd6: SignedInteger = Field(description="The gain without what was transferred.")
-    bid_gain_usd6: SignedInteger | None = Field(description="Also null if `unbidUnits` is not 0.")
+    known_gain_usd6: SignedInteger = Field(
+        description="The gain at book value, with each transfer at its day's book value."
+    )
+    bid_gain_usd6: SignedInteger | None = Field(
+        description="The gain at `bidUsd6`. Null if `gainUsd6` is, or if some shares have no bid."
+    )
     value_usd6: SignedInteger = Field(description="Book value, plus money that waits for a claim.")
     taken_out_usd6: SignedInteger = Field(description="Income and returned money that was paid.")
     current_value_usd6: SignedInteger = Field(
-        description="The value that pages show: at the open bids, or else at the lower of cost and"
-        " book value. It includes money that waits for a claim."
+        description="The value that pages show: the lower of cost and book value, plus money that"
+        " waits for a claim. In a default, the hardware counts at most at its auction price."
     )
     current_gain_usd6: SignedInteger | None = Field(
-        description="The gain at that value, without transfers. Null if no cost is known."
+        description="The gain at that value. Null if no cost is known."
     )
-    paid_back_bps: int | None = Field(description="Income and returned money ÷ what was paid.")
+    paid_back_bps: int | None = Field(
+        description="Income and returned money ÷ what was invested, without borrowed money."
+    )
+    invested_usd6: BigInteger = Field(description="`paidUsd6` without a borrower's repayments.")
+    lost_usd6: BigInteger = Field(
+        description="The principal, or the cost of the shares, that a retired cluster did not"
+        " return. Income is not deducted."
+    )
 
 
 class ListedPosition(PositionAmounts):

@@ -17,28 +17,29 @@ from rackstream.kit.cli.tables import numbers, table_of
 
 def positions_table(positions: Sequence[Position]) -> Table:
     table = table_of("Cost, value and gain", "cluster", "holding")
-    numbers(table, "invested", "sold or repaid", "income", "at open bids", "book value", "gain")
+    numbers(table, "invested", "sold or repaid", "income", "value", "if sold now", "gain")
 
     def cells(position: Position) -> list[str]:
-        amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
+        returned_usd6 = position.returned_usd6 - position.borrowed_usd6
+        amounts = position.invested_usd6, returned_usd6, position.income_usd6
         gain = "–" if position.current_gain_usd6 is None else cents(position.shown.gain_usd6)
-        return [*map(cents, (*amounts, position.bid_usd6, position.book_usd6)), gain]
+        return [*map(cents, (*amounts, position.worth_usd6, position.bid_usd6)), gain]
 
     for position in positions:
         name = share_count(position.units) if position.units else position.kind
-        basis = [f"Valued at {position.basis}."] if position.units else []
+        basis = (
+            [f"Valued at {position.basis}."] if position.units and not position.is_retired else []
+        )
         notes = (f"[dim]{note}[/dim]" for note in (*basis, *position.notes))
         table.add_row(str(position.cluster_id), "\n".join([name, *notes]), *cells(position))
     if len(positions) > 1:
         table.add_section()
         table.add_row("all", "", *cells(total_of(positions)))
     total = total_of(positions)
-    if total.is_cost_known:
+    if total.current_gain_usd6 is not None:
         shown = total.shown
-        table.caption = (
-            f"value {cents(shown.value_usd6)} + withdrawn {cents(shown.taken_out_usd6)}"
-            f" − invested {cents(shown.paid_usd6)} = gain {cents(shown.gain_usd6)}"
-        )
+        terms = " ".join(f"{label.lower()} {cents(usd6)}" for label, usd6 in shown.terms.items())
+        table.caption = f"value {cents(shown.value_usd6)} {terms} = gain {cents(shown.gain_usd6)}"
     return table
 
 

@@ -12,8 +12,6 @@ from rich.console import Console
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.console.investor_verbs import InvestorConsole
-from rackstream.features.loans.reader.loans import LentReading
-from rackstream.features.portfolios.positions import Default
 from rackstream.kit.cli.tables import PIPE_COLUMNS
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
@@ -74,12 +72,14 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, pla
     assert held["shares"]["units"] == 300 * SHARE
     assert "200 shares pledged." in held["shares"]["notes"]
     assert held["borrowed against shares"]["gainUsd6"] < 0
+    assert console["portfolio"](ben)["total"]["paidBackBps"] == held["shares"]["paidBackBps"]
     place.run(f"share_loan --cluster 1 --borrower {ben} --call", mira)
     assert "called-loan" in [notice["kind"] for notice in console["notices"](ben)]
     place.run(f"share_loan --cluster 1 --borrower {ben} --collect", mira)
     console["repay"](1, who=ben, yes=True)
     interest = -_check_gain(console, place, ben)["borrowed against shares"]["gainUsd6"]
     assert _check_gain(console, place, mira)["lent against shares"]["incomeUsd6"] == interest > 0
+    assert console["portfolio"](ben)["total"]["investedUsd6"] == 12_160 * USD
 
     year, rows = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year, []
     for number in (year - 1, year):
@@ -169,15 +169,6 @@ def test_claim__lender_against_sold_shares__gets_the_proceeds_up_to_the_debt(
     assert 0 <= after["incomeUsd6"] - shown["incomeUsd6"] < 100
 
 
-@pytest.mark.parametrize(("hardware", "covered"), [(50, 0), (150, 12), (300, 50), (999, 50)])
-def test_default__quarter_of_a_junior_loan__gets_its_part_of_what_the_senior_leaves(
-    hardware, covered
-):
-    lent = LentReading(1, "junior", "", 50, 0, 0, 0, 0)
-
-    assert Default({"senior": 100, "junior": 200}, 0, 0).covered_down(lent, hardware) == covered
-
-
 def test_gain__gift_of_dust__stays_also_after_the_sale(console, place):
     _, ask = place.post(place.ada)
     _, bid = place.post(place.cy, is_sale=False, price_usd6=29 * USD)
@@ -193,10 +184,12 @@ def test_gain__gift_of_dust__stays_also_after_the_sale(console, place):
     assert view["total"]["paidBackBps"] == 0
     (row,) = console["returns"](1, owner=place.ben)["rows"]
     assert row["investedUsd6"] == 3_040 * USD
-    note = "The gain excludes 0.000001 shares transferred in."
+    note = "Transfers count at their day’s value."
     assert note in view["positions"][0]["notes"]
     place.market.take(bid, 100 * SHARE + 1, sender=place.ben)
-    assert console["portfolio"](place.ben)["total"]["knownGainUsd6"] == -140 * USD
+    gift_at_book = view["total"]["bookUsd6"] // (100 * SHARE)
+    gain = console["portfolio"](place.ben)["total"]["knownGainUsd6"]
+    assert gain == -140 * USD + 29 - gift_at_book
 
 
 def test_rent__in_the_console__is_in_the_portfolio(console, place, output):

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot, Prices
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot
 
 USD = SHARE = 10**6
 
@@ -13,47 +14,63 @@ def lot(shares, price):
     return Lot(shares * SHARE, round(shares * price * USD))
 
 
+def sheet_of(book, forced_sale=None):
+    """A cluster with a single share, and a debt of $35."""
+    return BalanceSheet(
+        hardware_usd6=(book + 35) * USD,
+        debts_usd6=[35 * USD],
+        supply=SHARE,
+        forced_sale_usd6=forced_sale and forced_sale * USD,
+    )
+
+
 @pytest.mark.parametrize(
-    ("lots", "bids", "dollars", "basis"),
+    ("lots", "forced_sale", "dollars", "basis"),
     [
-        ([lot(100, 100)], [], 6_500, Basis.BOOK),
-        ([lot(100, 50)], [], 5_000, Basis.COST),
-        ([lot(100, 100), lot(100, 50)], [], 11_500, Basis.COST_AND_BOOK),
-        ([lot(100, 50)], [lot(60, 80), lot(60, 70)], 7_600, Basis.BIDS),
-        ([lot(100, 50)], [lot(99, 500)], 5_000, Basis.COST),
-        ([lot(101, 100)], [lot(100, 49)], 4_965, Basis.PARTLY_BIDS),
-        ([lot(100, 100)], [lot(100, 0.01)], 6_500, Basis.BOOK),
+        ([lot(100, 100)], None, 6_500, Basis.BOOK),
+        ([lot(100, 50)], None, 5_000, Basis.COST),
+        ([lot(100, 100), lot(100, 50)], None, 11_500, Basis.COST_AND_BOOK),
+        ([lot(100, 100)], 75, 4_000, Basis.BOOK),
+        ([lot(100, 100)], 30, 0, Basis.BOOK),
+        ([lot(100, 100)], 900, 6_500, Basis.BOOK),
     ],
 )
-def test_worth_down__book_value_of_65__follows_real_bids_or_else_the_lower(
-    lots, bids, dollars, basis
+def test_worth_down__book_value_of_65__is_the_lowest_of_cost_book_and_forced_sale(
+    lots, forced_sale, dollars, basis
 ):
-    assert Prices(65 * USD, bids).worth_down(lots) == (dollars * USD, basis)
+    assert Holding(lots).worth_down(sheet_of(65, forced_sale)) == (dollars * USD, basis)
 
 
 _LOTS = st.builds(lot, st.integers(25, 500), st.integers(50, 150))
-_PRICES = st.builds(
-    Prices,
-    st.integers(0, 200 * USD),
-    st.lists(st.builds(lot, st.integers(25, 2_000), st.just(49)), max_size=1),
+_SHEETS = st.builds(sheet_of, st.integers(0, 200), st.none() | st.integers(1, 200))
+
+
+@given(st.lists(_LOTS, max_size=4), _LOTS, _SHEETS)
+def test_worth_down__purchase__is_no_gain(lots, bought, sheet):
+    before, _ = Holding(lots).worth_down(sheet)
+    after, _ = Holding([*lots, bought]).worth_down(sheet)
+
+    assert after - before <= bought.usd6
+
+
+@given(st.lists(_LOTS, min_size=1, max_size=4), st.lists(st.integers(-5, 99), max_size=5), _SHEETS)
+def test_transfer__in_or_out__is_no_gain_and_no_loss(lots, moves, sheet):
+    holding = Holding(list(lots))
+    before, _ = holding.worth_down(sheet)
+
+    for shares in moves:
+        holding.transfer(0, shares * SHARE, sheet)
+
+    after, _ = holding.worth_down(sheet)
+    assert after - sum(transfer.usd6 for transfer in holding.transfers) == before
+
+
+@pytest.mark.parametrize(
+    ("forced_sale", "covered"), [(50, 0), (150, 12), (300, 45), (999, 45), (None, 50)]
 )
+def test_covered_down__quarter_of_a_junior_loan__gets_its_part_of_what_the_senior_leaves(
+    forced_sale, covered
+):
+    sheet = BalanceSheet(hardware_usd6=280, debts_usd6=[100, 200], forced_sale_usd6=forced_sale)
 
-
-@given(st.lists(_LOTS, max_size=4), _LOTS, _PRICES)
-def test_worth_down__purchase_above_the_bid__is_no_gain(lots, bought, prices):
-    before, _ = prices.worth_down(lots)
-    after, _ = prices.worth_down([*lots, bought])
-
-    assert after - before <= bought.usd6 + len(lots) + 1, "each lot is rounded down"
-
-
-def test_holding__half_was_a_gift__half_of_a_sale_and_a_transfer_counts():
-    holding = Holding([lot(100, 50)])
-    holding.receive(100 * SHARE)
-
-    holding.trade(-40 * SHARE, 2_400 * USD)
-    holding.send(60 * SHARE, Prices(65 * USD))
-
-    assert (holding.lots, holding.received_units) == ([lot(50, 50)], 50 * SHARE)
-    assert holding.sold_usd6 == 1_200 * USD
-    assert (holding.sent_usd6, holding.sent_book_usd6) == (30 * 50 * USD, 30 * 65 * USD)
+    assert sheet.impaired().covered_down(1, 50) == covered

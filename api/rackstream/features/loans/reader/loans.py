@@ -10,7 +10,7 @@ from typing import Final
 from rackstream.chain.contracts import At, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block
+from rackstream.chain.views import Block, Cluster, ClusterSpec
 from rackstream.domain.revenue.debt_service import (
     PERIOD_SECONDS,
     DebtService,
@@ -202,16 +202,7 @@ class LoanReader:
                 *(self._read_loan(loan, assigned.get(loan, 0), block) for loan in addresses)
             )
         )
-        first = cluster.first_epoch
-        # GPUs can have been removed since the test.
         accepted = min(hardware.accepted_gpus, spec.gpu_count)
-        value = hardware_value_down(
-            hardware.price_paid_usd6,
-            accepted=accepted,
-            planned=hardware.planned_gpus,
-            age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
-            life_seconds=spec.depreciation_life_seconds,
-        )
         # The same calculation as `Collateral.lendableDown`.
         unsold = hardware.price_paid_usd6 - financing.shares_sold_usd6
         unpaid = unsold * accepted // (hardware.planned_gpus or 1) - financing.lent_usd6
@@ -228,7 +219,7 @@ class LoanReader:
             vehicle=vehicle.address,
             hardware=hardware,
             financing=financing,
-            value_usd6=value,
+            value_usd6=depreciated_down(cluster, spec, hardware, block.time),
             loans=loans,
             coverage=coverage,
             omits_distributions=omits_distributions,
@@ -363,6 +354,21 @@ class LoanReader:
                 break
             earned += totals.after_costs_usd6(event)
         return earned
+
+
+def depreciated_down(
+    cluster: Cluster, spec: ClusterSpec, hardware: Hardware | None, time: int
+) -> int:
+    """Return the hardware's book value at a Unix time. `hardware` is None without an offering."""
+    first = cluster.first_epoch
+    return hardware_value_down(
+        (hardware or spec).price_paid_usd6,
+        # GPUs can have been removed since the test.
+        accepted=min(hardware.accepted_gpus, spec.gpu_count) if hardware else 1,
+        planned=hardware.planned_gpus if hardware else 1,
+        age_seconds=time - epoch_start(Epoch(first)) if first else 0,
+        life_seconds=spec.depreciation_life_seconds,
+    )
 
 
 async def read_loans(platform: Platform, cluster_id: int, block: Block) -> LoansReading | None:

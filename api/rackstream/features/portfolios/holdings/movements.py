@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.features.history.books import Dated
-from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
+from rackstream.features.portfolios.ledger import SUBSCRIBING, TRADING, LedgerEntry
 from rackstream.types import Address
 
 
@@ -27,7 +26,6 @@ class Movement:
 
     kind: MovementKind
     time: int
-    block: int
     units: int
     usd6: int
     counterparty: Address
@@ -40,12 +38,10 @@ def movements_of(
     """Match a share's `Transfer` events with the account's ledger of the same cluster. Transfers
     between the account's own `wallets` are left out."""
     trades: dict[tuple[bytes, int], list[int]] = {}
-    units_by_kind = Counter[EntryKind]()
     for entry in entries:
-        units_by_kind[entry.kind] += entry.units
-        if entry.kind in (EntryKind.PURCHASE, EntryKind.SALE):
+        if entry.kind in TRADING:
             trades.setdefault((entry.tx_hash, entry.units), []).append(entry.usd6)
-    subscribed = units_by_kind[EntryKind.SUBSCRIPTION] + units_by_kind[EntryKind.WITHDRAWAL]
+    subscribed = sum(entry.units for entry in entries if entry.kind in SUBSCRIBING)
     for time, event in transfers:
         sender = event.fields["from"]
         receiver = event.fields["to"]
@@ -66,7 +62,6 @@ def movements_of(
         yield Movement(
             kind=kind,
             time=time,
-            block=event.log.block_number,
             units=units,
             usd6=usd6,
             counterparty=sender if units > 0 else receiver,

@@ -6,11 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from rackstream.chain.contracts.totals import MissingEvents
-from rackstream.domain.revenue.rate_of_return import MIN_DAYS
+from rackstream.domain.revenue.rate_of_return import MIN_DAYS, irr_bps
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.positions import Position, PositionKind
-from rackstream.features.portfolios.returns.investment import combined_irr_bps
 from rackstream.features.portfolios.returns.reader import ReturnReader
 from rackstream.formatting import SECONDS_A_DAY, utc, yearly
 
@@ -48,16 +47,17 @@ async def read_annual_return(
     except MissingEvents:
         # The rest of the portfolio, and its warnings, must still be shown.
         return AnnualReturn(None, since, "the node omits events")
-    priced = [found for found in investments if found.is_priced and found.ledger.flows]
-    if not priced:
+    priced = [found for found in investments if found.ledger.has_bought]
+    flows = [flow for investment in priced for flow in investment.flows_with_value]
+    if not flows:
         return AnnualReturn(None, since, "transfers have no price")
     left_out = []
-    if not all(investment.is_priced for investment in investments):
-        left_out.append("holdings with transfers")
+    if len(priced) < len(investments):
+        left_out.append("holdings of unknown cost")
     if any(position.kind in (PositionKind.LENT, PositionKind.BORROWED) for position in positions):
         left_out.append("loans against shares")
     return AnnualReturn(
-        irr_bps=combined_irr_bps(priced),
-        since=min(investment.ledger.flows[0].time for investment in priced),
+        irr_bps=irr_bps(flows),
+        since=min(flows).time,
         note=f"without {' and '.join(left_out)}" if left_out else None,
     )

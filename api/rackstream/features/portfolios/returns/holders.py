@@ -2,26 +2,21 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from rackstream.chain.contracts import (
-    ZERO_ADDRESS,
-    CapitalProceeds,
-    ClusterShare,
-    DecodedEvent,
-    totals,
-)
+from rackstream.chain.contracts import CapitalProceeds, ClusterShare, DecodedEvent, totals
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.rate_of_return import CashFlow
 from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
-from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger, Source
-from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
+from rackstream.features.portfolios.holdings.worth import Holding
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.positions import held_units
+from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.investment import Ledger
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address, ClusterId
@@ -30,10 +25,13 @@ from rackstream.types import Address, ClusterId
 class HolderFlows:
     """Follows the events of one cluster's share. Raises Unavailable or ChainError."""
 
-    def __init__(self, accounts: AccountReader, cluster_id: ClusterId, share: ClusterShare) -> None:
-        platform = accounts.platform
+    def __init__(
+        self, portfolios: PortfolioReader, cluster_id: ClusterId, share: ClusterShare
+    ) -> None:
+        platform = portfolios.platform
         self._platform = platform
-        self._accounts = accounts
+        self._accounts = portfolios.accounts
+        self._holdings = portfolios.holdings
         self._cluster_id = cluster_id
         self._share = share
         self._events = FollowedEvents(
@@ -47,7 +45,11 @@ class HolderFlows:
         return ledger
 
     async def ledger(
-        self, shares: ShareLedger, account: AccountReading, wallets: HolderWallets
+        self,
+        reading: BlockReader,
+        shares: ShareLedger,
+        account: AccountReading,
+        wallets: HolderWallets,
     ) -> Ledger | None:
         """Return None if the account has never held or subscribed to these shares."""
         block = account.block
@@ -70,15 +72,16 @@ class HolderFlows:
                 shares, wallets, await self._events.time_of(moves[0]), block
             )
             flows += await self._sale_proceeds(family, block)
-        unpriced = list(_unpriced_units(moves, entries, family))
-        received = sum(max(units, 0) for units in unpriced)
-        arrived = sum(move.fields["value"] for move in moves if move.fields["to"] in family)
+        holding = Holding()
+        if has_bought := any(entry.units > 0 for entry in entries):
+            holding = await self._holdings.shares(
+                reading, account, self._cluster_id, wallets=family, entries=entries
+            )
         is_paid_out = bool(account.proceeds_usd6.get(self._cluster_id))
         return Ledger(
-            flows=sorted(flow for flow in flows if flow.usd6),
-            bought_units=arrived - received,
-            received_units=received,
-            sent_units=-sum(min(units, 0) for units in unpriced),
+            payments=sorted(flow for flow in flows if flow.usd6),
+            transfers=holding.transfers,
+            has_bought=has_bought,
             is_open=held_units(account)[self._cluster_id] > 0 and not is_paid_out,
         )
 
@@ -123,23 +126,3 @@ def _crosses(event: DecodedEvent, family: set[Address]) -> bool:
     """Whether an event moves shares between the holder's wallets and those of others."""
     fields = event.fields
     return event.name == "Transfer" and (fields["from"] in family) != (fields["to"] in family)
-
-
-def _unpriced_units(
-    moves: Sequence[DecodedEvent], entries: Sequence[LedgerEntry], family: set[Address]
-) -> Iterator[int]:
-    """Yield the shares that each transaction moved in (positive) or out without a payment."""
-    has_subscribed = any(entry.kind is EntryKind.SUBSCRIPTION for entry in entries)
-    units = Counter[bytes]()
-    for move in moves:
-        fields = move.fields
-        is_allotment = has_subscribed and fields["from"] == ZERO_ADDRESS
-        is_burn = fields["to"] == ZERO_ADDRESS
-        if not (is_allotment or is_burn):
-            units[move.log.tx_hash] += (
-                fields["value"] if fields["to"] in family else -fields["value"]
-            )
-    for entry in entries:
-        if entry.kind in (EntryKind.PURCHASE, EntryKind.SALE):
-            units[entry.tx_hash] -= entry.units
-    yield from units.values()

@@ -10,7 +10,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
 from rackstream.chain.views import Block
 from rackstream.errors import InvalidInput
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.loans.reader.loans import LoanReader
+from rackstream.features.loans.reader.loans import LoanReader, read_lent
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.earnings import ShareLedger
 from rackstream.features.portfolios.holdings.worth import Basis
@@ -18,7 +18,6 @@ from rackstream.features.portfolios.positions import Position, PositionKind
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.holders import HolderFlows
 from rackstream.features.portfolios.returns.investment import Investment, InvestorRole, Ledger
-from rackstream.features.portfolios.returns.lenders import LenderFlows
 from rackstream.kit.caches import Turns
 from rackstream.types import Address, ClusterId
 
@@ -38,7 +37,7 @@ class _Books:
     cluster_id: ClusterId
     shares: ShareLedger
     holders: HolderFlows
-    loans: dict[LenderFlows, list[Address]]
+    loans: dict[Address, list[Address]]
 
 
 class ReturnReader:
@@ -50,7 +49,6 @@ class ReturnReader:
         self._platform = portfolios.platform
         self._loans = LoanReader(portfolios.platform)
         self._holders: dict[Address, HolderFlows] = {}
-        self._lenders: dict[Address, LenderFlows] = {}
         self._turns = Turns(at_a_time=2)
 
     async def of_cluster(
@@ -82,7 +80,7 @@ class ReturnReader:
             for investor in owners:
                 account = await self._accounts.read(reading, investor)
                 positions = await self._portfolios.positions(reading, account)
-                found += await self._investments(books, account, positions)
+                found += await self._investments(reading, books, account, positions)
         return sorted(found, key=lambda investment: investment.role is InvestorRole.LENDER)
 
     async def of_account(
@@ -93,7 +91,7 @@ class ReturnReader:
         for cluster_id in sorted({position.cluster_id for position in positions}):
             books = await self._books(reading, cluster_id)
             if books and account.owner not in _replacements(books.shares):
-                found += await self._investments(books, account, positions)
+                found += await self._investments(reading, books, account, positions)
         return found
 
     async def _books(self, reading: BlockReader, cluster_id: ClusterId) -> _Books | None:
@@ -102,13 +100,13 @@ class ReturnReader:
         if address is None:
             return None
         share = ClusterShare(self._platform.client, address)
-        holders = self._holders.setdefault(address, HolderFlows(self._accounts, cluster_id, share))
-        loans = {}
-        for facility in await self._loans.facilities(cluster_id, block.number):
-            loan = self._lenders.setdefault(
-                facility.address, LenderFlows(self._platform, cluster_id, facility)
-            )
-            loans[loan] = await loan.lenders(block)
+        holders = self._holders.setdefault(
+            address, HolderFlows(self._portfolios, cluster_id, share)
+        )
+        loans = {
+            loan.address: await self._portfolios.holdings.lendings.lenders(loan.address, block)
+            for loan in await self._loans.facilities(cluster_id, block.number)
+        }
         return _Books(
             cluster_id=cluster_id,
             shares=await holders.share_ledger(block),
@@ -132,17 +130,18 @@ class ReturnReader:
         return [wallet for wallet in dict.fromkeys(wallets) if wallet not in left_out]
 
     async def _investments(
-        self, books: _Books, account: AccountReading, positions: Sequence[Position]
+        self,
+        reading: BlockReader,
+        books: _Books,
+        account: AccountReading,
+        positions: Sequence[Position],
     ) -> list[Investment]:
         wallets = await books.shares.wallets_of(account.owner)
-        lent = [
-            await loan.ledger(wallets.own, account.block)
-            for loan, lenders in books.loans.items()
-            if not wallets.own.isdisjoint(lenders)
-        ]
         ledgers = {
-            InvestorRole.HOLDER: await books.holders.ledger(books.shares, account, wallets),
-            InvestorRole.LENDER: _merged(lent) if lent else None,
+            InvestorRole.HOLDER: await books.holders.ledger(
+                reading, books.shares, account, wallets
+            ),
+            InvestorRole.LENDER: await self._lent(reading, books, wallets.own),
         }
         own = [position for position in positions if position.cluster_id == books.cluster_id]
         found = []
@@ -159,21 +158,35 @@ class ReturnReader:
                 value_basis=position.basis if position else Basis.DUE,
                 valued_at=account.block.time,
                 is_in_default=position is not None and position.is_in_default,
+                lost_usd6=position.lost_usd6 if position else 0,
             )
             found.append(investment)
         return found
+
+    async def _lent(
+        self, reading: BlockReader, books: _Books, wallets: set[Address]
+    ) -> Ledger | None:
+        """Merge these wallets' parts of the cluster's loans. Returns None if they never had any."""
+        parts = []
+        for index, (loan, lenders) in enumerate(books.loans.items()):
+            for wallet in sorted(wallets.intersection(lenders)):
+                lent = await read_lent(
+                    self._platform, books.cluster_id, loan, wallet, reading.block.number
+                )
+                parts.append(await self._portfolios.holdings.loan(reading, lent, wallet, index))
+        if not parts:
+            return None
+        lendings = [part.lending for part in parts if part.lending]
+        deposits = [flow for lending in lendings for flow in lending.deposits]
+        repayments = [flow for lending in lendings for flow in lending.payments.values()]
+        return Ledger(
+            payments=sorted(deposits + repayments),
+            transfers=[transfer for part in parts for transfer in part.transfers],
+            has_bought=bool(deposits),
+            is_open=any(part.lent.owed_usd6 for part in parts),
+        )
 
 
 def _replacements(shares: ShareLedger) -> dict[Address, Address]:
     recoveries = (event.fields for event in shares.events if event.name == "HolderRecovered")
     return {recovery["lost"]: recovery["replacement"] for recovery in recoveries}
-
-
-def _merged(ledgers: Sequence[Ledger]) -> Ledger:
-    return Ledger(
-        flows=sorted(flow for ledger in ledgers for flow in ledger.flows),
-        bought_units=sum(ledger.bought_units for ledger in ledgers),
-        received_units=sum(ledger.received_units for ledger in ledgers),
-        sent_units=sum(ledger.sent_units for ledger in ledgers),
-        is_open=any(ledger.is_open for ledger in ledgers),
-    )

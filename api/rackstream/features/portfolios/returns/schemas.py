@@ -30,15 +30,20 @@ class InvestorReturn(Row):
         description="Whether the cluster is in default on a loan. The value and the return then"
         " depend on what its hardware sells for."
     )
+    lost_usd6: BigInteger = Field(
+        description="The principal, or the cost of the shares, that a retired cluster did not"
+        " return. Income is not deducted."
+    )
 
 
 class InvestorFlow(Row):
-    """A payment, or one day's income."""
+    """A payment, one day's income, or a transfer at its day's value."""
 
     owner: Account
     role: InvestorRole
     time: int = Field(description="Unix seconds.")
     amount_usd6: SignedInteger = Field(description="Negative if the owner paid.")
+    is_transfer: bool = Field(description="If true, no money moved.")
 
 
 class ReturnsAnswer(Model):
@@ -54,9 +59,18 @@ def returns_answer(
     block: Block, cluster_id: int, investments: Sequence[Investment]
 ) -> ReturnsAnswer:
     flows = (
-        InvestorFlow(owner=investment.owner, role=investment.role, time=time, amount_usd6=usd6)
+        InvestorFlow(
+            owner=investment.owner,
+            role=investment.role,
+            time=time,
+            amount_usd6=usd6,
+            is_transfer=is_transfer,
+        )
         for investment in investments
-        for time, usd6 in investment.ledger.flows
+        for is_transfer in (False, True)
+        for time, usd6 in (
+            investment.ledger.transfer_flows if is_transfer else investment.ledger.payments
+        )
     )
     return ReturnsAnswer(
         block=AnswerBlock.from_record(block),

@@ -6,8 +6,9 @@ from typing import Final
 
 from rich.console import RenderableType
 
+from rackstream.features.portfolios.returns.investment import InvestorRole
 from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
-from rackstream.formatting import dollars, nearest_cent, short, utc, yearly
+from rackstream.formatting import cents, dollars, nearest_cent, short, utc, yearly
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.tables import numbers, table_of
 
@@ -34,6 +35,9 @@ def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
         )
         if row.is_in_default:
             names_by_note.setdefault(_IN_DEFAULT, []).append(name)
+        if row.lost_usd6 and row.role is InvestorRole.LENDER:
+            unpaid = f"{cents(row.lost_usd6)} of the principal stayed unpaid."
+            names_by_note.setdefault(unpaid, []).append(name)
         if row.note:
             names_by_note.setdefault(row.note, []).append(name)
     return [

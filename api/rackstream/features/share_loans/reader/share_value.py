@@ -14,16 +14,16 @@ from rackstream.chain.views import (
     ClusterStatus,
     WaterfallState,
 )
-from rackstream.domain.revenue.debt_service import hardware_value_down
-from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.loans.reader.cache import LoanCache
-from rackstream.features.loans.reader.loans import LoanReader, LoansReading
+from rackstream.features.loans.reader.loans import LoanReader, LoansReading, depreciated_down
 from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.reader import ShareOfferReader, ShareTrade
 from rackstream.formatting import UNIT
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import ClusterId
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class ShareValue:
 
     Attributes:
         last_trade: The newest trade of at least REAL_USD6. Smaller trades do not set a price.
-        book_usd6: The book value; see `book_value_down`.
+        book_usd6: The book value; see `BalanceSheet`.
     """
 
     last_trade: ShareTrade | None
@@ -73,8 +73,8 @@ class ShareValueReader:
         )
         if not supply:
             return None
-        book_usd6 = book_value_down(cluster, spec, income, loans, supply, block.time)
-        return ShareValue(last_trade, book_usd6)
+        sheet = balance_sheet(cluster, spec, income, loans, supply, block.time)
+        return ShareValue(last_trade, sheet.per_share_down)
 
     async def income_per_day_down(
         self, reading: BlockReader, cluster_id: int, units: int = UNIT
@@ -90,30 +90,22 @@ class ShareValueReader:
         return income.per_day_usd6 * units // cluster.share.supply if income else None
 
 
-def book_value_down(
+def balance_sheet(
     cluster: Cluster,
     spec: ClusterSpec,
     income: WaterfallState,
     loans: LoansReading | None,
     supply: int,
     now: int,
-) -> int:
-    """Compute a share's book value: depreciated hardware plus reserve minus loans, per share.
-
-    Loan money not yet drawn counts as debt. Returns 0 if the cluster has no shares or is retired.
-    """
-    if not supply or cluster.status is ClusterStatus.RETIRED:
-        return 0
-    equity = income.reserve_assigned - income.reserve_drawn
-    if loans:
-        equity += loans.value_usd6 - loans.financing.debt_usd6 - loans.undrawn_usd6
-    else:
-        first = cluster.first_epoch
-        equity += hardware_value_down(
-            spec.price_paid_usd6,
-            accepted=1,
-            planned=1,
-            age_seconds=now - epoch_start(Epoch(first)) if first else 0,
-            life_seconds=spec.depreciation_life_seconds,
-        )
-    return max(equity, 0) * UNIT // supply
+) -> BalanceSheet:
+    """Build a cluster's present balance sheet. A retired cluster's has only its debts."""
+    debts_usd6 = list(loans.debts_usd6.values()) if loans else []
+    if cluster.status is ClusterStatus.RETIRED:
+        return BalanceSheet(hardware_usd6=0, debts_usd6=debts_usd6, supply=supply)
+    return BalanceSheet(
+        hardware_usd6=depreciated_down(cluster, spec, loans.hardware if loans else None, now),
+        reserve_usd6=income.reserve_assigned - income.reserve_drawn,
+        debts_usd6=debts_usd6,
+        undrawn_usd6=loans.undrawn_usd6 if loans else 0,
+        supply=supply,
+    )
