@@ -8,20 +8,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import threading
+import weakref
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 import click
 from rich.console import Console
 
+from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.errors import (
-    Conflict,
     ContractReverted,
     InvalidInput,
     RackstreamError,
@@ -31,6 +30,8 @@ from rackstream.kit.cli.connection import Connection, require_present
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.run import Mode, Run, perform, printable
+from rackstream.kit.local_node import has_shortcuts
+from rackstream.library.loop import Loop
 from rackstream.option_names import spelled_as
 
 Action = Callable[[Run], Awaitable[None]]
@@ -69,47 +70,6 @@ class PausingRun(Run):
         await super().accept(plan)
 
 
-class Loop:
-    """An event loop that runs only while a caller waits for it, for one thread at a time."""
-
-    def __init__(self) -> None:
-        self.events = asyncio.new_event_loop()
-        self._lock = threading.RLock()
-
-    @contextmanager
-    def turn(self) -> Iterator[None]:
-        """Keep other threads out during the `with` block. Raises Conflict if the loop is closed."""
-        with self._lock:
-            if self.events.is_closed():
-                raise Conflict("the connection is closed")
-            yield
-
-    def wait_for(self, work: Awaitable[object]) -> None:
-        """Run the loop until `work` is done. Uses a second thread if this thread already runs an
-        event loop, as in a notebook."""
-        if not _has_running_loop():
-            self.events.run_until_complete(work)
-            return
-        with ThreadPoolExecutor(1) as thread:
-            running = thread.submit(self.events.run_until_complete, work)
-            try:
-                running.result()
-            except KeyboardInterrupt:
-                if not running.done():
-                    self.events.call_soon_threadsafe(self.events.stop)
-                raise
-
-    def close(self) -> None:
-        """Cancel all paused commands, close their connections, and close the event loop."""
-        with self.turn():
-            if tasks := asyncio.all_tasks(self.events):
-                for task in tasks:
-                    task.cancel()
-                self.wait_for(asyncio.wait(tasks))
-            self.wait_for(self.events.shutdown_asyncgens())
-            self.events.close()
-
-
 class Call:
     """One run of a command, which pauses when it needs confirmation.
 
@@ -118,6 +78,10 @@ class Call:
     """
 
     run: PausingRun
+    _asked: asyncio.Future[None]
+
+    abandon: Callable[[], None]
+    """Has the paused command cancelled at the library's next call. Safe in a finalizer."""
 
     def __init__(
         self,
@@ -129,13 +93,14 @@ class Call:
     ) -> None:
         self._loop = loop
         self.question: Plan | None = None
-        self._asked: asyncio.Future[None] = loop.events.create_future()
-        self._answered: asyncio.Future[None] = loop.events.create_future()
         mode = Mode(yes=True, output=output or Console(quiet=True))
         warn = partial(output.print, markup=False, soft_wrap=True) if output else log.warning
         with loop.turn(), spelled_as("keywords"):
             work = perform(connection, mode, needs, action=action, warn=warn, new_run=self._new_run)
-            self._task = loop.events.create_task(work)
+            self._answered: asyncio.Future[None] = loop.events.create_future()
+            self._task = loop.start(work)
+            # A failed task's traceback leads to its order, so a finalizer must not hold the task.
+            self.abandon = partial(loop.abandon, weakref.ref(self._task))
             self.resume()
         if output is None and needs.signer is None:
             for warning in self.run.warnings:
@@ -164,25 +129,20 @@ class Call:
                 self._loop.wait_for(asyncio.wait(waited, return_when=asyncio.FIRST_COMPLETED))
             except BaseException:
                 # After Ctrl-C, the verb must not go on sending during the caller's next call.
-                self._task.cancel()
-                self._loop.wait_for(asyncio.wait([self._task]))
+                self._loop.cancel([self._task])
                 raise
         if self._task.done():
+            self._raise_error()
+
+    def _raise_error(self) -> None:
+        try:
             with library_errors():
                 self._task.result()
-
-    def abandon(self) -> None:
-        """Cancel a paused command. Its connection is closed when the event loop next runs."""
-        self.question = None
-        with suppress(RuntimeError):  # The loop is closed, and so is the verb.
-            self._loop.events.call_soon_threadsafe(self._task.cancel)
-
-
-def _has_running_loop() -> bool:
-    try:
-        return asyncio.get_running_loop().is_running()
-    except RuntimeError:
-        return False
+        except RackstreamError as error:
+            if HOW_TO_APPLY in error.message and has_shortcuts(self.run.platform):
+                advice = "On this local chain, `fund(account)` admits an account."
+                error.reword(error.message.replace(HOW_TO_APPLY, advice))
+            raise
 
 
 @contextmanager

@@ -20,6 +20,10 @@ VALID_SECONDS: Final = 600
 """An order can be sent for this long. After that, its prices and warnings may be out of date."""
 
 
+_watched: dict[str, list[weakref.WeakSet[Order]]] = {}
+"""The sets of the open `OrderScope`s, keyed by the URL of their node."""
+
+
 class NewTerms(Conflict):
     """An order's first steps were sent, but its next steps have terms that were not shown yet.
     Review the order, and call `send` again."""
@@ -35,7 +39,7 @@ class Outcome:
     messages: Sequence[str]
     details: Mapping[str, Any]
 
-    def __str__(self) -> str:
+    def __repr__(self) -> str:
         return "\n".join(self.messages)
 
 
@@ -48,15 +52,15 @@ class Order:
         transactions: The steps in their order; none if there is nothing to do.
     """
 
-    def __init__(self, call: Call, runner: object) -> None:
+    def __init__(self, call: Call) -> None:
         self._call = call
-        # Hold a reference, because the runner closes its connection when garbage-collected.
-        self._runner = runner
         self._sending = threading.Lock()
         self._refusal: Conflict | None = None
         self._shown_lines = 0
         self._read_question()
         weakref.finalize(self, call.abandon)
+        for planned in _watched.get(call.run.connection.urls[0], ()):
+            planned.add(self)
 
     def _read_question(self) -> None:
         plan = self._call.question or Plan()
@@ -107,3 +111,17 @@ class Order:
         # If `resume` raises, later calls of `send` get this error.
         self._refusal = Conflict("sending this order has failed: `sent` lists what was mined")
         self._call.resume()
+
+
+class OrderScope:
+    """Collects the orders that any connection plans for a node from now on. Scopes can nest."""
+
+    def __init__(self, url: str) -> None:
+        self._url = url
+        _watched.setdefault(url, []).append(weakref.WeakSet())
+
+    def discard(self, reason: str) -> None:
+        """End the scope. Sending one of its unsent orders then raises Conflict."""
+        for order in _watched[self._url].pop():
+            order._refusal = order._refusal or Conflict(reason)
+            order._call.abandon()

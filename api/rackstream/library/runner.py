@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator, Sized
+from contextlib import contextmanager
 from dataclasses import replace
 from numbers import Integral
 from typing import ParamSpec, TypeVar
@@ -11,14 +11,15 @@ from typing import ParamSpec, TypeVar
 from rich.console import Console
 
 from rackstream.chain.contracts.symbols import cluster_with_symbol, read_symbols
-from rackstream.errors import Malformed, UnknownCluster
+from rackstream.errors import Malformed, NotFound, UnknownCluster
 from rackstream.features.shortcuts.hours import catch_up
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.library.calls import Action, Call, Loop, log
+from rackstream.library.calls import Action, Call, log
+from rackstream.library.loop import Loop
 from rackstream.library.orders import Order
 from rackstream.library.results import Printout
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX
@@ -36,10 +37,11 @@ class Runner:
         self._is_verified = False
         self._warned: set[str] = set()
         self._loop = Loop()
-        self._close = weakref.finalize(self, self._loop.close)
+        self._creation_steps: Sized | None = None
+        """The mined steps of the newest order that creates a cluster."""
 
     def close(self) -> None:
-        self._close()
+        self._loop.close()
 
     def read(
         self, verb: Verb[_Parameters], /, *values: _Parameters.args, **named: _Parameters.kwargs
@@ -51,7 +53,9 @@ class Runner:
         self, verb: Verb[_Parameters], /, *values: _Parameters.args, **named: _Parameters.kwargs
     ) -> Order:
         call = self._call(verb.needs, lambda run: verb.action(run, *values, **named))
-        return Order(call, self)
+        if verb.name == "create" and call.question:
+            self._creation_steps = call.run.steps
+        return Order(call)
 
     def fetch(self, read: Callable[[Run], Awaitable[_Value]]) -> _Value:
         """Run an async function that needs no confirmation, and return its result."""
@@ -65,6 +69,8 @@ class Runner:
 
     def cluster_id(self, cluster: object) -> int:
         """Resolve a `ClusterName`. Raises for an unknown or ambiguous symbol."""
+        if isinstance(cluster, Order):
+            raise Malformed("cluster", "an order", "an id, a symbol, or the result of its send()")
         name = getattr(cluster, "cluster_id", cluster)
         # The console's results, and the outcome of `create_cluster`, have the id under a key.
         fields = getattr(name, "details", name)
@@ -74,7 +80,8 @@ class Runner:
             raise Malformed("cluster", name, "an id or a symbol")
         if isinstance(name, str) and not name.isdecimal():
             symbols = self.fetch(lambda run: read_symbols(run.platform.registry))
-            return cluster_with_symbol(symbols, name, "clusters()")
+            with self._explaining_unknown(NotFound):
+                return cluster_with_symbol(symbols, name, "clusters()")
         if not 1 <= int(name) <= UINT32_MAX:
             raise UnknownCluster(int(name))
         return int(name)
@@ -92,15 +99,31 @@ class Runner:
             self._warned.add(text)
             log.warning(text)
 
+    @contextmanager
+    def _explaining_unknown(self, kind: type[NotFound]) -> Iterator[None]:
+        """Add the likely cause to the error for an unknown cluster."""
+        try:
+            yield
+        except kind as error:
+            if str(error.value).startswith(("0x", "TEST::")):
+                error.reword(
+                    f"{error.value} is an account, not a cluster: give a cluster's id or symbol"
+                    " first. portfolio(account) covers all of an account's clusters"
+                )
+            elif self._creation_steps is not None and not self._creation_steps:
+                error.reword(f"{error.message}. create_cluster only plans an order: add .send()")
+            raise
+
     def _call(self, needs: Needs, action: Action) -> Call:
         checked = replace(needs, check="presence") if self._is_verified else needs
-        call = Call(
-            loop=self._loop,
-            connection=self.connection,
-            output=self.output,
-            needs=checked,
-            action=action,
-        )
+        with self._explaining_unknown(UnknownCluster):
+            call = Call(
+                loop=self._loop,
+                connection=self.connection,
+                output=self.output,
+                needs=checked,
+                action=action,
+            )
         if needs.check != "none":
             self._is_verified = True
         self.connection = replace(self.connection, chain_id=call.run.platform.chain_id)

@@ -18,6 +18,7 @@ from rackstream.chain.signer import AccountSigner
 from rackstream.errors import Conflict, InvalidInput, NotFound, TransactionRefused
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.accounts import UnknownAccount
+from tests.support import careless_program
 from tests.support.marketplace import FUNDS, PRICE, open_marketplace
 from tests.support.scenario import SHARE, USD
 from tests.support.share_loans import stream_income
@@ -59,7 +60,7 @@ def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, plac
 
     assert len(outcome.transactions) == 2
     assert outcome.details["amountUsd6"] == 200 * PRICE == FUNDS - place.coin.balanceOf(place.ben)
-    assert "You bought 200 shares" in str(outcome)
+    assert "You bought 200 shares" in str(outcome) == repr(outcome)
     (position,) = platform.portfolio().positions
     assert (position.units, position.paid_usd6) == (200 * SHARE, 6_080 * USD)
     with pytest.raises(Conflict, match="already sent"):
@@ -188,7 +189,7 @@ def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
         order.send()
 
     assert platform.portfolio().positions == []
-    assert not asyncio.all_tasks(platform._runner._loop.events)
+    assert platform._runner._loop.is_idle
 
 
 def test_order__dropped__releases_its_connection(platform, place):
@@ -198,7 +199,18 @@ def test_order__dropped__releases_its_connection(platform, place):
 
     platform.offers(1)
 
-    assert not asyncio.all_tasks(platform._runner._loop.events)
+    assert platform._runner._loop.is_idle
+
+
+@pytest.mark.parametrize("kind", ["script", "notebook"])
+def test_library__used_carelessly__neither_hangs_nor_leaks(place, kind):
+    program = [sys.executable, "-W", "default::ResourceWarning", careless_program.__file__]
+    accounts = [account.address for account in (place.ada, place.cy, place.mira)]
+    arguments = [chain.provider.http_uri, place.folder, *accounts, kind]
+
+    done = subprocess.run([*program, *arguments], capture_output=True, text=True, check=False)
+
+    assert (done.returncode, done.stderr) == (0, ""), done.stderr
 
 
 async def test_claim__within_a_running_event_loop__pays(connect, place):
@@ -228,6 +240,11 @@ def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
         (lambda platform: platform.cluster(9), NotFound, "cluster 9 is not known"),
         (lambda platform: platform.cluster("RACK9"), NotFound, "no cluster has the symbol"),
         (lambda platform: platform.cluster(1.0), InvalidInput, "an id or a symbol"),
+        (lambda platform: platform.returns("TEST::1"), NotFound, "an account, not a cluster"),
+        (lambda platform: platform.loans(9), NotFound, "cluster 9 is not known"),
+        (lambda platform: platform.simulate(1, years=5), InvalidInput, "period in days"),
+        (lambda platform: platform.sell(1, 5), Conflict, "no shares .* sell_cluster"),
+        (lambda platform: platform.transfer(1, "TEST::1", 10**18), TransactionRefused, "wei"),
         (lambda platform: platform.buy(1), InvalidInput, "either shares or dollars"),
         (lambda platform: platform.buy(1, dollars=1e11 / 3), InvalidInput, "a float is exact"),
         (lambda platform: platform.buy(1, 5, prize=3), InvalidInput, "price"),

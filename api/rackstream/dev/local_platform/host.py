@@ -6,6 +6,7 @@ service and deletes its temporary folder.
 
 from __future__ import annotations
 
+import atexit
 import os
 import subprocess
 import sys
@@ -27,12 +28,19 @@ from rackstream.kit.processes import (
 )
 
 _IDLE_SECONDS: Final = 2.0
+_STOP_SECONDS: Final = 120
+"""A host that needs longer to save its chain finishes on its own."""
+
+_stopping: dict[subprocess.Popen[bytes], Connection] = {}
+_hosts: weakref.WeakSet[Host] = weakref.WeakSet()
 
 
 class Host:
     """Starts the host's process, and calls the methods of its `LocalSystem`."""
 
     def __init__(self, options: Options) -> None:
+        # A dropped host may still hold this one's folder or ports.
+        _wait_for_stopping()
         self._socket, theirs = Pipe()
         with theirs:
             program = f"from {__name__} import main; main({theirs.fileno()}, {os.getpid()})"
@@ -46,8 +54,18 @@ class Host:
                 start_new_session=True,
             )
         self._lock = threading.Lock()
-        self.close = weakref.finalize(self, _stop, process, self._socket)
+        self._request_stop = weakref.finalize(self, _request_stop, process, self._socket)
+        _hosts.add(self)
         self._socket.send(options)
+
+    @property
+    def is_open(self) -> bool:
+        return self._request_stop.alive
+
+    def close(self) -> None:
+        """Stop the system, and wait until it has saved its chain."""
+        self._request_stop()
+        _wait_for_stopping()
 
     def call(self, method: str, **arguments: object) -> Any:
         """Call a method, once the system has started. Raises its error, or that of the start."""
@@ -68,10 +86,25 @@ class Host:
         return answer
 
 
-def _stop(process: subprocess.Popen[bytes], socket: Connection) -> None:
+def _request_stop(process: subprocess.Popen[bytes], socket: Connection) -> None:
+    """Signal the host. This is a finalizer, so it must not wait."""
     process.terminate()
-    process.wait()
-    socket.close()
+    _stopping[process] = socket
+
+
+def _wait_for_stopping() -> None:
+    for process in _stopping.copy():
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(_STOP_SECONDS)
+        if socket := _stopping.pop(process, None):
+            socket.close()
+
+
+@atexit.register
+def _close_all() -> None:
+    for host in list(_hosts):
+        host.close()
+    _wait_for_stopping()
 
 
 def main(descriptor: int, parent: int) -> None:
