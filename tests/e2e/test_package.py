@@ -178,6 +178,16 @@ def test_example__five_years_cut_to_two_months__runs_from_the_wheel(full):
     (full.folder / "five_years.png").unlink()
 
 
+def test_example__two_futures_after_ten_days__shows_the_junior_lenders_loss(full):
+    program = (PACKAGE.parents[1] / "examples/two_futures.py").read_text()
+    shorter = program.replace("days=180", "days=10").replace("days=90", "days=1")
+    done = full.run("python", "-c", shorter.replace("85_000", "110_000"))
+
+    assert done.returncode == 0, done.stderr
+    assert re.search(r"steady +junior lender .* 16\.\d%", done.stdout)
+    assert re.search(r"crash +junior lender .* -\d+\.\d%", done.stdout)
+
+
 def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp_path):
     import anthropic
 

@@ -4,8 +4,10 @@ import os
 import random
 import shlex
 import signal
+from base64 import b64decode
 from datetime import timedelta
 from fractions import Fraction
+from types import SimpleNamespace
 
 import httpx
 import numpy as np
@@ -235,3 +237,49 @@ def test_simulate__a_prepaid_year__keeps_the_loan_current_and_a_sale_refunds_the
         platform.sell_cluster("MINE", 250_000)
         (held,) = platform.prepayments("MINE")
         assert 0 < held.refunded_usd6 == held.amount_usd6 - held.released_usd6
+
+
+def test_simulate__revenue_per_day__is_paid_exactly_and_shown_in_a_notebook(
+    platform, caplog, monkeypatch
+):
+    from IPython.core.displaypub import CapturingDisplayPublisher
+
+    days = platform.simulate(
+        "A", revenue=[100.01, 0, "$2,316.56"], utilisation=[0.37, 1, 0], watts=0.5
+    )
+
+    assert [day.income_usd6 for day in days.days] == [100_010_000, 0, 2_316_560_000]
+    assert f"{caplog.text} {days}".count("not kilowatts") == 1
+    assert "$77.70" in run(platform, "dev simulate A --days 1 --revenue 77.70")
+    with pytest.raises(AttributeError, match="not an order"):
+        days.send()
+    for keywords, words in (
+        ({}, "rent is missing"),
+        ({"rent": 1, "revenue": 1}, "either revenue or rent"),
+        ({"rent": abs}, "one value per day"),
+        ({"rent": pd.DataFrame({"price": [1, 2]})}, "one column"),
+        ({"rent": 1, "uptime": 0.9, "utilisation": [0.5, 1]}, "on day 2,"),
+    ):
+        with pytest.raises(InvalidInput, match=words):
+            platform.simulate("A", **keywords)
+
+    with pytest.raises(rackstream.RackstreamError, match="needs a file"):
+        days.plot()
+    notebook = SimpleNamespace(kernel=None, display_pub=CapturingDisplayPublisher())
+    monkeypatch.setattr("IPython.get_ipython", lambda: notebook)
+    days.plot()
+    (shown,) = notebook.display_pub.outputs
+    assert b64decode(shown["data"]["image/png"]).startswith(b"\x89PNG")
+
+
+def test_local__common_mistakes__get_a_remedy(platform):
+    reporter = f"{platform.urls['reporter']}/v1"
+    assert "ISO time" in httpx.get(f"{reporter}/clusters/1/metrics?from=yesterday").text
+    assert "web server" in httpx.get(f"{reporter}/clusters/1/returns").text
+    assert "readings URL" in httpx.post(f"{reporter}/readings").text
+    platform.as_account("TEST::1").sell("A", 100, price=10).send()
+    with pytest.raises(rackstream.RackstreamError, match=r"fund\(account\)"):
+        platform.as_account("TEST::7").buy("A", 100)
+    before = platform.advance(seconds=1)
+    run(platform, "dev advance 2h")
+    assert (platform.advance(seconds=1) - before) // timedelta(hours=1) == 2

@@ -66,8 +66,8 @@ class Backtest(Day):
     notice: str = UNVERIFIED
     days: list[Day]
 
-    def plot(self, path: str | Path) -> None:
-        """Draw the days into a .png, .svg or .pdf file."""
+    def plot(self, path: str | Path | None = None) -> None:
+        """Draw the days into a .png, .svg or .pdf file. A notebook shows them without one."""
         from rackstream.library.days_chart import Chart, draw
 
         subtitle = f"{utc(self.start)} to {utc(self.end)}, at {self.pricing}"
@@ -81,7 +81,7 @@ class Backtest(Day):
             days=self.days,
             gaps=[range(gap.start, gap.end) for gap in self.shared_gaps],
         )
-        draw(chart, Path(path))
+        draw(chart, path)
 
     def __repr__(self) -> str:
         parts: list[str | Table] = [

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 @click.option("--utilisation", default="70%", show_default=True, help="Share of GPU time in use.")
 @click.option("--watts", help="One GPU's mean power. Default: estimated from utilisation.")
 @click.option("--rent", metavar="DOLLARS", help="Rent per busy GPU-hour.")
+@click.option("--revenue", metavar="DOLLARS", help="Revenue per day, instead of a rent.")
 @token_options
 @click.option("--model", help="The name under which `cluster sales` shows the tokens.")
 @click.option(
@@ -39,7 +40,7 @@ async def simulate(
 
     given = {cluster_id: DailyValues(daily)}
     (result,) = await simulation.simulate(run.platform, given, count_days(days, ()), run.warn)
-    run.show(result, *result.printout.parts)
+    run.show(result, *(f"Warning: {text}" for text in result.warnings), *result.printout.parts)
     if plot is not None:
         result.plot(plot)
 

@@ -30,7 +30,7 @@ _SWAP: Final = str.maketrans(",.", ".,")
 
 _DOLLARS: Final = re.compile(r"(?:\$|usdc?|dollars?)\Z", re.IGNORECASE)
 _SHARES: Final = re.compile(r"shares?\Z", re.IGNORECASE)
-_TOTAL: Final = re.compile("dollars|amount|principal|deposit|withdraw|total|budget|expect")
+_TOTAL: Final = re.compile("dollars|amount|principal|deposit|withdraw|total|budget|expect|revenue")
 _DECIMAL_COMMA: Final = re.compile(r"\$? ?(?:\d+,\d\d?|0,\d+)")
 _DOLLAR_THOUSANDS: Final = re.compile(r"\$ ?[1-9]\d{0,2},\d{3}")
 

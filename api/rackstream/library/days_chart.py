@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import sys
+from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from io import BytesIO
 from pathlib import Path
 from typing import Any, Final
 
@@ -38,8 +41,27 @@ class Chart:
     gaps: Sequence[range] = ()
 
 
-def draw(chart: Chart, path: Path) -> None:
-    """Raises ConfigurationError if the file cannot be written."""
+def draw(chart: Chart, path: str | Path | None) -> None:
+    """Save the chart, and show it in a notebook. Raises ConfigurationError if that fails."""
+    ipython = sys.modules.get("IPython")
+    shell: Any = ipython and ipython.get_ipython()
+    is_notebook = hasattr(shell, "kernel")
+    if path is None and not is_notebook:
+        raise ConfigurationError("outside a notebook, plot needs a file, such as plot('days.png')")
+    figure = _figure(chart)
+    if path is not None:
+        try:
+            figure.savefig(path)
+        except (OSError, ValueError) as error:
+            raise ConfigurationError(f"{path} cannot be drawn: {error}", value=str(path)) from None
+    if is_notebook:
+        picture = BytesIO()
+        figure.savefig(picture, format="png")
+        png = b64encode(picture.getvalue()).decode()
+        shell.display_pub.publish({"image/png": png, "text/plain": chart.title})
+
+
+def _figure(chart: Chart) -> Figure:
     figure = Figure(figsize=(10, 5.6), dpi=110, layout="constrained")
     has_debt = any(day.get("debt_usd6") for day in chart.days)
     heights = (3, 6, 4) if has_debt else (2, 3)
@@ -61,10 +83,7 @@ def draw(chart: Chart, path: Path) -> None:
     panels[-1].set_xlabel(chart.notice, color="dimgrey")
     time.set_title(chart.subtitle, parse_math=False, fontsize="medium")
     figure.suptitle(chart.title, parse_math=False, fontweight="bold")
-    try:
-        figure.savefig(path)
-    except (OSError, ValueError) as error:
-        raise ConfigurationError(f"{path} cannot be drawn: {error}", value=str(path)) from None
+    return figure
 
 
 def _draw_time(axes: Any, chart: Chart) -> None:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Final
 
 from rackstream.features.shortcuts.selling import SoldBy
-from rackstream.formatting import add_up_in_cents, counted, dollars
+from rackstream.formatting import add_up_in_cents, at_least, counted, dollars
+from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.results import Printout
-from rackstream.schemas import BigInteger, Model
+from rackstream.library.shortcut_result import ShortcutResult
+from rackstream.schemas import BigInteger, Row
 
 _HOW: Final = {
     SoldBy.VOTE: "at auction, after a vote of its holders",
@@ -18,9 +21,29 @@ _HOW: Final = {
 }
 
 
-class SoldCluster(Model):
+class HeldAuction(Row):
+    """One auction of the cluster. It accepted no price below `floor_usd6`."""
+
+    number: int
+    start: datetime
+    floor_usd6: BigInteger
+    is_sold: bool
+
+
+class Shortfall(Row):
+    """The principal and interest that a lender is still owed. `loan` is the loan's rank."""
+
+    loan: int
+    lender: str
+    unpaid_usd6: BigInteger
+
+
+class SoldCluster(ShortcutResult):
     """A completed sale. Lenders, operator and holders share the price. The reserve is distributed
-    in addition, like income. `is_idle` means that there was no simulated day to repeat."""
+    in addition, like income. `is_idle` means that there was no simulated day to repeat.
+
+    Both prepaid amounts were still unearned at the sale. `other_clusters` kept running meanwhile.
+    """
 
     cluster_id: int
     sold_by: SoldBy
@@ -33,6 +56,11 @@ class SoldCluster(Model):
     start: datetime
     end: datetime
     is_idle: bool
+    auctions: list[HeldAuction]
+    shortfalls: list[Shortfall]
+    prepaid_released_usd6: BigInteger
+    prepaid_refunded_usd6: BigInteger
+    other_clusters: list[int]
 
     @property
     def days(self) -> int:
@@ -58,11 +86,34 @@ class SoldCluster(Model):
         ]
         if self.reserve_usd6:
             lines.append(f"The reserve of {dollars(self.reserve_usd6)} was distributed too.")
+        lines += [*self._debt_notes(), *self._prepaid_notes()]
+        if len(self.auctions) > 1:
+            floors = ", ".join(at_least(auction.floor_usd6) for auction in self.auctions)
+            failed = counted(len(self.auctions) - 1, "auction")
+            lines.append(f"{failed} ended without a sale first. The floors were {floors}.")
+        lines.append(self.time_note)
+        if self.other_clusters and self.days:
+            others = ", ".join(f"cluster {other}" for other in self.other_clusters)
+            lines.append(
+                f"That time also passed for {others}. To compare sales, make each inside"
+                " `with platform.branch():`."
+            )
+        return Printout(plain(self), lines)
+
+    def _debt_notes(self) -> Iterator[str]:
         if self.unpaid_debt_usd6:
-            lines.append(f"{dollars(self.unpaid_debt_usd6)} of debt remains unpaid.")
-        return Printout(plain(self), [*lines, self.time_note])
+            yield f"{dollars(self.unpaid_debt_usd6)} of debt remains unpaid."
+        parts = add_up_in_cents([shortfall.unpaid_usd6 for shortfall in self.shortfalls])
+        for shortfall, usd6 in zip(self.shortfalls, parts, strict=True):
+            lender = alias_of(shortfall.lender) or shortfall.lender
+            yield f"  {lender} is short {dollars(usd6)} on loan {shortfall.loan}."
 
-    def __repr__(self) -> str:
-        return str(self.printout)
-
-    __str__ = __repr__
+    def _prepaid_notes(self) -> Iterator[str]:
+        if self.prepaid_released_usd6:
+            yield (
+                f"{dollars(self.prepaid_released_usd6)} of unearned prepayments had no refund"
+                " address, and was distributed as income. The returns include it. For a refund,"
+                " prepay with refund_to."
+            )
+        if self.prepaid_refunded_usd6:
+            yield f"{dollars(self.prepaid_refunded_usd6)} of unearned prepayments was refunded."

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Final, Unpack, overload
 
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.errors import InvalidInput, Malformed
+from rackstream.errors import InvalidInput, Malformed, NotFound
 from rackstream.features.shortcuts import commands
 from rackstream.features.shortcuts.hours import (
     GpuHour,
@@ -24,12 +24,15 @@ from rackstream.library.runner import Runner
 from rackstream.library.sale_result import SoldCluster
 from rackstream.library.simulating.daily_values import (
     Daily,
+    DailyKeywords,
     DailyValues,
     count_days,
     is_by_cluster,
     is_list,
+    needs_one_column,
 )
 from rackstream.library.simulating.run import simulate
+from rackstream.library.simulation_result import Simulation
 from rackstream.library.values import AccountName, Amount, ClusterName, Count, keywords
 
 _OTHER_IS_DOWN: Final = (
@@ -79,6 +82,8 @@ class ShortcutVerbs:
             epoch = await agent.next_hour(number)
             spec, _ = await platform.registry.spec_at(number, epoch)
             hour = GpuHour.of(spec, uptime=up, utilisation=busy, watts=power)
+            if too_low := hour.power_warning(spec):
+                self._runner.warn_once(too_low)
             gpus = agent.gpus(number, epoch)
             await agent.post(gpus, epoch, {gpu.uuid: hour for gpu in gpus})
             if wait:
@@ -93,6 +98,20 @@ class ShortcutVerbs:
 
         return datetime.fromtimestamp(self._runner.fetch(report), UTC)
 
+    # A symbol is also a sequence of strings. The first overload that matches is used.
+    @overload
+    def simulate(  # type: ignore[overload-overlap]
+        self, cluster_id: ClusterName, days: Count | None = None, **daily: Unpack[DailyKeywords]
+    ) -> Simulation: ...
+
+    @overload
+    def simulate(
+        self,
+        cluster_id: Sequence[ClusterName],
+        days: Count | None = None,
+        **daily: Unpack[DailyKeywords],
+    ) -> list[Simulation]: ...
+
     @keywords(utilization="utilisation", clusters="cluster_id")
     def simulate(
         self,
@@ -103,6 +122,7 @@ class ShortcutVerbs:
         utilisation: Daily = 0.7,
         watts: Daily | None = None,
         rent: Daily | None = None,
+        revenue: Daily | None = None,
         input_price: Daily | None = None,
         input_throughput: Daily | None = None,
         output_price: Daily | None = None,
@@ -110,7 +130,7 @@ class ShortcutVerbs:
         cached_price: Daily | None = None,
         cached_throughput: Daily | None = None,
         model: Daily | None = None,
-    ) -> Any:
+    ) -> Simulation | list[Simulation]:
         """Run days on the real contracts: report each hour, and pay and distribute each day.
 
         It returns a `Simulation`, or a list of them for a list of clusters. Each value may be a
@@ -121,7 +141,8 @@ class ShortcutVerbs:
             uptime: As in `report_hour`.
             utilisation: As in `report_hour`. A single value is capped at each day's uptime.
             watts: As in `report_hour`. A single value is skipped on a day without uptime.
-            rent: The dollars that a busy GPU-hour brings. Or give tokens, as in `outlook`.
+            rent: Dollars per busy GPU-hour. Or give tokens, as in `outlook`.
+            revenue: The cluster's dollars per day, instead of `rent`. Idle days are paid too.
             model: The name under which `sales` shows the tokens.
         """
         names = cluster_id if is_list(cluster_id) else [cluster_id]
@@ -133,6 +154,7 @@ class ShortcutVerbs:
             "utilisation": utilisation,
             "watts": watts,
             "rent": rent,
+            "revenue": revenue,
             "input_price": input_price,
             "input_throughput": input_throughput,
             "output_price": output_price,
@@ -153,8 +175,9 @@ class ShortcutVerbs:
         """Sell a cluster's hardware to a test buyer, and pay out the price and the reserve.
 
         The holders vote for the sale if the price covers the debt. Otherwise a lender enforces a
-        default. With the auction, this takes about 40 days, in which every cluster repeats its last
-        simulated day. After an interruption, the same call continues.
+        default. If the price is below the floor, auctions fail until the floor is low enough. Each
+        takes 30 to 42 days, in which every cluster repeats its last simulated day. The call
+        continues an auction that is already open, also after an interruption.
         """
         number = self._runner.cluster_id(cluster_id)
         usd6 = values.dollars("dollars", dollars)
@@ -165,7 +188,12 @@ class ShortcutVerbs:
         own = dict(arguments)
         for name, given in arguments.items():
             if is_by_cluster(given):
-                by_id = {self._runner.cluster_id(key): value for key, value in given.items()}
+                try:
+                    by_id = {self._runner.cluster_id(key): value for key, value in given.items()}
+                except NotFound:
+                    if hasattr(given, "columns"):
+                        raise needs_one_column(name) from None
+                    raise
                 if cluster_id not in by_id:
                     raise InvalidInput(f"{name} has no entry for cluster {cluster_id}")
                 own[name] = by_id[cluster_id]

@@ -13,6 +13,7 @@ from rackstream.formatting import counted, dollars, price, utc
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.days import Day, totals_table
 from rackstream.library.results import Printout
+from rackstream.library.shortcut_result import ShortcutResult
 from rackstream.schemas import BigInteger
 
 
@@ -42,7 +43,7 @@ class SimulatedDay(Day):
         return vars(self) | {"uptime": self.uptime, "utilisation": self.utilisation}
 
 
-class Simulation(SimulatedDay):
+class Simulation(SimulatedDay, ShortcutResult):
     """The sums of one cluster's simulated `days`. It prints as a table.
 
     `per_share_usd6` is the holders' part for one share, rounded down. `streaming_usd6` is what has
@@ -60,8 +61,8 @@ class Simulation(SimulatedDay):
     warnings: list[str]
     days: list[SimulatedDay]
 
-    def plot(self, path: str | Path) -> None:
-        """Draw the days into a .png, .svg or .pdf file."""
+    def plot(self, path: str | Path | None = None) -> None:
+        """Draw the days into a .png, .svg or .pdf file. A notebook shows them without one."""
         try:
             from rackstream.library.days_chart import Chart, draw
         except ImportError:
@@ -76,7 +77,7 @@ class Simulation(SimulatedDay):
             start=int(self.start.timestamp()),
             days=self.days,
         )
-        draw(chart, Path(path))
+        draw(chart, path)
 
     @property
     def printout(self) -> Printout:
@@ -87,7 +88,9 @@ class Simulation(SimulatedDay):
         if self.debt_usd6 or self.lenders_usd6:
             table.add_row("debt at the end", dollars(self.debt_usd6))
         parts: list[RenderableType] = [f"{self.name}, simulated from {self._period}"]
-        parts += [*(f"Warning: {text}" for text in self.warnings), table]
+        if self.warnings:
+            parts.append(f"See {counted(len(self.warnings), 'warning')} above, or in `warnings`.")
+        parts.append(table)
         if self.streaming_usd6:
             streaming = dollars(self.streaming_usd6)
             parts.append(f"{streaming} still streams to the holders, for up to 28 hours.")
@@ -96,8 +99,3 @@ class Simulation(SimulatedDay):
     @property
     def _period(self) -> str:
         return f"{utc(int(self.start.timestamp()))} to {utc(int(self.end.timestamp()))}"
-
-    def __repr__(self) -> str:
-        return str(self.printout)
-
-    __str__ = __repr__

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from rackstream.features.notices.reader import read_terms
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.connection import Connection
 from rackstream.library import values
+from rackstream.library.orders import OrderScope
 from rackstream.library.platform_client import PlatformClient
 from rackstream.library.runner import Runner
 from rackstream.library.values import Amount, ClusterName
@@ -92,7 +94,34 @@ class LocalPlatform(PlatformClient):
         self.check()
         return Gateway(**started)
 
+    def branch(self) -> AbstractContextManager[None]:
+        """Undo everything that happens in a `with` block, to compare futures of the same deal.
+
+        Chain, clock and reporter go back to the block's start, also after an error. Results that
+        you have read stay usable. Refused with a folder, with a node of your own, and while pages
+        or a gateway run.
+        """
+        return _Branch(self, self._host)
+
     def reset(self) -> None:
         """Go back to an empty platform. Refused with a folder, or with a node of your own."""
         self._host.call("reset")
         self.check()
+
+
+class _Branch:
+    """Not a generator: the garbage collector would end an abandoned one, and wait for the host."""
+
+    def __init__(self, platform: LocalPlatform, host: Host) -> None:
+        self._platform = platform
+        self._host = host
+
+    def __enter__(self) -> None:
+        self._host.call("begin_branch")
+        self._orders = OrderScope(self._platform.urls["chain"])
+
+    def __exit__(self, *_: object) -> None:
+        self._orders.discard("this order was planned in a branch that has ended: plan it again")
+        if self._host.is_open:
+            self._host.call("end_branch")
+            self._platform.check()

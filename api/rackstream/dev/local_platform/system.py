@@ -7,13 +7,14 @@ import sys
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
 from rackstream.agent import push_route
+from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.chain.record import local_urls
 from rackstream.chain.record.local_urls import LocalUrls
@@ -71,6 +72,15 @@ def _say(text: str) -> None:
         print(text, file=sys.stderr)
 
 
+@dataclass(frozen=True, kw_only=True)
+class _BranchPoint:
+    """The chain's snapshot, the deployment record and the databases at the start of a branch."""
+
+    snapshot: str
+    record: bytes
+    databases: ExternalPostgres
+
+
 class LocalSystem:
     """The services behind a `LocalPlatform`. Closing `ending` stops them."""
 
@@ -91,6 +101,7 @@ class LocalSystem:
         self._reporters: list[str] = []
         self._gateway: GatewayOptions | None = None
         self._web = WebOptions(free_ports(1)[0], self._workspace.state / "documents")
+        self._branches: list[_BranchPoint] = []
         self._saved_block = ""
         self._save_at = 0.0
 
@@ -176,15 +187,58 @@ class LocalSystem:
 
     def reset(self) -> None:
         """Go back to the chain's first checkpoint, with empty databases."""
-        if self._options.folder is not None or not isinstance(self._node, Anvil):
-            raise Conflict("only a temporary chain can be reset, not a folder's or your own node's")
-        self._stop_services()
-        if not rpc(self._node.port, "evm_revert", self._snapshot):
-            raise Conflict("the chain cannot be reset, because Anvil was restarted or reset")
-        self._snapshot = rpc(self._node.port, "evm_snapshot")
+        port = self._temporary_chain("reset")
+        if self._branches:
+            raise Conflict("the chain cannot be reset inside a branch: leave its block first")
+        self._revert(port, self._snapshot)
+        self._snapshot = rpc(port, "evm_snapshot")
         self._folder.prepare()
         self._databases.drop()
         self._start_reporter()
+
+    def begin_branch(self) -> None:
+        port = self._temporary_chain("branched")
+        if self._running.keys() - {"reporter"}:
+            raise Conflict(
+                "a branch cannot begin while pages or a gateway run: start them inside the branch"
+            )
+        # Without the reporter, chain and database stand still, so their copies agree.
+        self._stop_services()
+        try:
+            copies = ExternalPostgres(
+                self._postgres.url("postgres"), f"branch{len(self._branches)}"
+            )
+            self._databases.copy_to(copies)
+            point = _BranchPoint(
+                snapshot=rpc(port, "evm_snapshot"),
+                record=self._folder.record.read_bytes(),
+                databases=copies,
+            )
+        finally:
+            self._start_reporter()
+        self._branches.append(point)
+
+    def end_branch(self) -> None:
+        """Go back to the start of the innermost branch."""
+        point = self._branches.pop()
+        self._revert(self._temporary_chain("branched"), point.snapshot)
+        write_atomically(self._folder.record, point.record)
+        point.databases.copy_to(self._databases)
+        point.databases.drop()
+        self._start_reporter()
+
+    def _temporary_chain(self, action: str) -> int:
+        """Return Anvil's port. Raises Conflict if the user may want to keep this chain."""
+        if self._options.folder is not None or not isinstance(self._node, Anvil):
+            raise Conflict(
+                f"only a temporary chain can be {action}, not a folder's or your own node's"
+            )
+        return self._node.port
+
+    def _revert(self, port: int, snapshot: str) -> None:
+        self._stop_services()
+        if not rpc(port, "evm_revert", snapshot):
+            raise Conflict("the chain cannot go back, because Anvil was restarted or reset")
 
     def save_if_due(self) -> None:
         if self._options.folder is not None and time.monotonic() > self._save_at:

@@ -11,6 +11,8 @@ from sqlalchemy import make_url
 from rackstream.errors import StoreUnavailable
 from rackstream.kit.processes import ProcessFailure
 
+_CREATION = SQL("create database {} template {}")
+
 
 class ExternalPostgres:
     """Temporary databases on an existing server. Their names start with `prefix`."""
@@ -32,12 +34,20 @@ class ExternalPostgres:
     def url(self, database: str) -> str:
         """Return a database's SQLAlchemy URL. A missing one is created as a copy of `template`."""
         name = f"{self._prefix}_{database}"
-        creation = SQL("create database {} template {}")
         with suppress(psycopg.errors.DuplicateDatabase):
-            self._execute(creation.format(Identifier(name), Identifier(self._template)))
+            self._execute(_CREATION.format(Identifier(name), Identifier(self._template)))
         self._made.add(name)
         address = self._server.set(drivername="postgresql+psycopg", database=name)
         return address.render_as_string(hide_password=False)
+
+    def copy_to(self, other: ExternalPostgres) -> None:
+        """Replace the databases of `other`, on the same server, by copies of these. Nobody may be
+        connected to these."""
+        other.drop()
+        for name in self._made:
+            copy = other._prefix + name.removeprefix(self._prefix)
+            self._execute(_CREATION.format(Identifier(copy), Identifier(name)))
+            other._made.add(copy)
 
     def drop(self) -> None:
         while self._made:

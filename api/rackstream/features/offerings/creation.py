@@ -113,7 +113,7 @@ async def create(
     if offered is None:
         wanted.sale.check(await platform.now())
         if release.name not in OLDER_RELEASES:
-            terms += _compare_with_forecast(cluster, beyond_income)
+            terms += compare_with_forecast(cluster, beyond_income)
         await clusters.require_registrable(platform, sender, cluster)
         issuer = await _find_unused_vehicle(platform, sponsor or sender, deployer or sender)
         if issuer is None:
@@ -320,7 +320,7 @@ def _describe(
     ]
 
 
-def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
+def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
     """Warn if the forecast income, after running cost, is below 1.2 times the loan payments.
 
     The warning becomes a Conflict if the cluster file states its own forecast and `takes_risk` is

@@ -55,11 +55,13 @@ class Inference(NamedTuple):
 
 
 class PlannedDay(NamedTuple):
-    """Each GPU's metrics in every hour of a day, and the revenue per busy GPU-hour."""
+    """Each GPU's metrics in every hour of a day, and the revenue per busy GPU-hour.
+    `revenue_usd6` is paid for the whole day, however busy the GPUs are."""
 
     hour: GpuHour
     rent_usd6: int | Fraction
     inference: Inference | None = None
+    revenue_usd6: int = 0
 
 
 @dataclass(kw_only=True)
@@ -111,9 +113,12 @@ class Business:
 
     @cached_property
     def incomes_usd6(self) -> list[int]:
-        """The rent of each day's busy time, rounded down."""
+        """Each day's revenue. The rent of its busy time is rounded down."""
         days = zip(self.plan, self._busy_seconds, strict=True)
-        return [seconds * planned.rent_usd6 // EPOCH_SECONDS for planned, seconds in days]
+        return [
+            seconds * planned.rent_usd6 // EPOCH_SECONDS + planned.revenue_usd6
+            for planned, seconds in days
+        ]
 
     def calls(self, day: int) -> Iterator[Call]:
         if self.incomes_usd6[day]:

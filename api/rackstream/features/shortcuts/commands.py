@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from typing import TYPE_CHECKING, Final
 
 import click
@@ -24,18 +25,32 @@ _MAX_REPORTED_SECONDS: Final = 3 * SECONDS_A_DAY
 """The reporter posts up to this much skipped time itself. More is reported in bulk."""
 
 
+def _period_seconds(_: click.Context, __: click.Parameter, text: str | None) -> float:
+    if text is None:
+        return 0
+    if not (found := re.fullmatch(r"(\d+(?:\.\d+)?)([dhs])", text)):
+        raise click.BadParameter(f"{text!r} is not a period such as 2d, 12h or 30s")
+    return float(found[1]) * {"d": SECONDS_A_DAY, "h": EPOCH_SECONDS, "s": 1}[found[2]]
+
+
 @dev.reads("advance")
+@click.argument("period", required=False, callback=_period_seconds)
 @click.option("--days", type=float, default=0, help="Days to skip.")
 @click.option("--hours", type=float, default=0, help="Hours to skip.")
 @click.option("--seconds", type=float, default=0, help="Seconds to skip.")
-async def advance(run: Run, days: float, hours: float, seconds: float, waits: bool = True) -> None:
-    """Move a local chain's clock forward. Hours without samples count as downtime."""
+async def advance(
+    run: Run, days: float, hours: float, seconds: float, period: float = 0, waits: bool = True
+) -> None:
+    """Move a local chain's clock forward. Hours without samples count as downtime.
+
+    Give a PERIOD such as 2d, 12h or 30s, or use the options.
+    """
     from rackstream.features.shortcuts.fast_forward import FastForward, find_obstacle
     from rackstream.features.shortcuts.hours import catch_up
     from rackstream.kit.local_node import is_fork, move_clock, require_shortcuts
 
     require_shortcuts(run.platform, "move its clock")
-    skipped = days * SECONDS_A_DAY + hours * EPOCH_SECONDS + seconds
+    skipped = period + days * SECONDS_A_DAY + hours * EPOCH_SECONDS + seconds
     if not 0 < skipped <= MAX_DAYS * SECONDS_A_DAY:
         raise InvalidInput(
             f"{option('days')}, {option('hours')} and {option('seconds')} add up to {skipped:g}"

@@ -17,6 +17,9 @@ MAX_LTV_BPS: Final = 6_500
 
 GRACE_DAYS: Final = 60
 
+_MAX_YEARS: Final = 10
+"""A term of up to this many months may have been meant in years."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class DealLoan:
@@ -81,5 +84,10 @@ class DealTerms:
                 f" {percent(loan.rate_bps, BPS)} a year. It is repaid in level payments over"
                 f" {counted(loan.periods, 'month')} of 30 days, before the holders earn."
             )
+            if loan.periods <= _MAX_YEARS:
+                yield (
+                    f"Warning: loan {rank} must be repaid within {counted(loan.periods, 'month')}."
+                    f" For {counted(loan.periods, 'year')}, set months to {12 * loan.periods}."
+                )
         if self.loans:
             yield f"A loan that is {GRACE_DAYS} days late defaults. Its lender can force a sale."

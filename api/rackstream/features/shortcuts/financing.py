@@ -90,32 +90,14 @@ class Financing:
         await open_offering(
             self.parties.act,
             self.cluster_id,
-            replace(self.cluster, offering=self._plan(closes_at)),
+            replace(
+                self.cluster,
+                offering=offering_plan(self.cluster, self.terms, self.operator, closes_at),
+            ),
             registrar=self.registrar,
             sponsor=self.sponsor,
             trustee=StandIn.TRUSTEE.address,
         )
-
-    def _plan(self, closes_at: int) -> OfferingPlan:
-        terms = self.terms
-        sale = SaleTerms(
-            price_usd6=terms.share_price_usd6,
-            soft_cap=terms.shares,
-            hard_cap=terms.shares,
-            closes_at=closes_at,
-            deliver_by=closes_at + _DELIVERY_SECONDS,
-            on_order_bps=0,
-            payee=StandIn.SUPPLIER.address,
-            prospectus=_PROSPECTUS,
-        )
-        charter = plain_charter(
-            self.cluster.spec,
-            operator=self.operator,
-            transfer_agent=StandIn.TRANSFER_AGENT.address,
-            test_epochs=1,
-        )
-        limits = tuple(loan.limits for loan in terms.loans)
-        return OfferingPlan(sale, charter, limits, hardware_usd6=terms.raised_usd6)
 
     async def _require_same_terms(self) -> None:
         terms = self.terms
@@ -206,3 +188,26 @@ class Financing:
         await parties.admit(loan.lender)
         await parties.top_up(loan.lender, loan.principal_usd6)
         await parties.act(loan.lender, lending.fund, self.cluster_id, rank, loan.principal_usd6)
+
+
+def offering_plan(
+    cluster: ClusterFile, terms: DealTerms, operator: Address, closes_at: int
+) -> OfferingPlan:
+    sale = SaleTerms(
+        price_usd6=terms.share_price_usd6,
+        soft_cap=terms.shares,
+        hard_cap=terms.shares,
+        closes_at=closes_at,
+        deliver_by=closes_at + _DELIVERY_SECONDS,
+        on_order_bps=0,
+        payee=StandIn.SUPPLIER.address,
+        prospectus=_PROSPECTUS,
+    )
+    charter = plain_charter(
+        cluster.spec,
+        operator=operator,
+        transfer_agent=StandIn.TRANSFER_AGENT.address,
+        test_epochs=1,
+    )
+    limits = tuple(loan.limits for loan in terms.loans)
+    return OfferingPlan(sale, charter, limits, hardware_usd6=terms.raised_usd6)

@@ -91,6 +91,16 @@ class GpuHour:
             raise Malformed("watts of one GPU", float(watts), f"a number from 0 to {peak:,}")
         return cls(uptime, utilisation, watts)
 
+    def power_warning(self, spec: ClusterSpec) -> str | None:
+        """Warn of a power that is so low that it was probably meant in kilowatts."""
+        idle = spec.gpu_idle_power_watts
+        if not 0 < self.watts < self.uptime * Fraction(idle, 10):
+            return None
+        return (
+            f"watts is {float(self.watts):g}, but one of these GPUs draws {idle} W even when idle."
+            " Give watts, not kilowatts."
+        )
+
     @classmethod
     def idle(cls, spec: ClusterSpec) -> GpuHour:
         return cls(Fraction(1), Fraction(), Fraction(spec.gpu_idle_power_watts))

@@ -99,7 +99,7 @@ async def _day_of(
     )
     busy_seconds = sum(metrics.busy_gpu_seconds for metrics in hours)
     if payment is None or not busy_seconds:
-        return PlannedDay(hour, 0)
+        return PlannedDay(hour, 0, revenue_usd6=payment.fields["amountUsd6"] if payment else 0)
     inference = None
     if note := await NoteReader(platform, [payment.fields["payer"]], first_day=0).read(payment):
         counts = (note.input_tokens, note.output_tokens)

@@ -1,20 +1,25 @@
-"""Decides how a cluster can be sold for a price, before anything is sent."""
+"""Decides how a cluster can be sold for a price, before anything is sent.
+
+An auction fails if no bid reaches its floor, and the next floor is then a quarter lower. So a route
+is a way to open auctions, and their number. Each route has a lowest price.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Final
 
 from rackstream.chain.contracts import totals
 from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
-from rackstream.domain.revenue.debt_service import interest_up
+from rackstream.domain.revenue.debt_service import interest_up, next_floor_up
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict, Incoherent
-from rackstream.features.auctions.reader import Sale
-from rackstream.features.clusters.governance import Exclusion
+from rackstream.features.auctions.reader import Sale, Stage
+from rackstream.features.clusters.governance import Exclusion, governance_of
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.reader.loans import LoanReading, read_loans
 from rackstream.features.shortcuts.business_days import PlannedDay
@@ -29,6 +34,14 @@ _AUCTION_DAYS: Final = 31
 _MAX_WAIT_DAYS: Final = 120
 """How long a sale waits for a loan to default. No grace period is longer."""
 
+MAX_AUCTIONS: Final = 20
+"""The last of these has less than 0.5 % of the first floor."""
+
+_LOWER_FLOOR_SECONDS: Final = 60 * SECONDS_A_DAY
+"""How long after a failed auction's opening the next one can open with a lower floor."""
+
+_FORECAST_DAYS: Final = _MAX_WAIT_DAYS + MAX_AUCTIONS * _AUCTION_DAYS + 1
+
 _QUORUM_PARTS: Final = 5
 
 _MIN_RAISE_BPS: Final = 200
@@ -42,41 +55,135 @@ class ByVote:
 
 @dataclass(frozen=True, kw_only=True)
 class ByDefault:
-    """The loan of this `rank` is in default at the Unix time `at`, and stays so. Its agent's first
-    bid must repay the senior loans."""
+    """The loan of this `rank` is in default at the Unix time `at`, and stays so."""
 
     rank: int
     agent: Address
     at: int
-    first_bid_usd6: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Option:
+    """A route, which is a vote unless it has a `default`. `owed_usd6` is the debt to cover."""
+
+    floor_usd6: int
+    owed_usd6: int
+    default: ByDefault | None = None
+
+    @property
+    def min_usd6(self) -> int:
+        return max(self.floor_usd6, self.owed_usd6)
+
+    @property
+    def obstacle(self) -> str:
+        if not self.owed_usd6:
+            return f"the floor cannot fall that far, in at most {MAX_AUCTIONS} auctions"
+        if self.default:
+            return "it must beat a first bid that repays the senior loans, which are not in default"
+        return (
+            "it does not repay the loans with interest, and none is heading for a lasting default"
+            f" within {_MAX_WAIT_DAYS} days"
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Floors:
+    """The next auction has the floor `next_usd6` if it opens before `next_until`."""
+
+    first_usd6: int = 0
+    next_usd6: int = 0
+    next_until: int = 0
+
+    @classmethod
+    async def read(cls, sale: Sale, now: int) -> _Floors:
+        floor_usd6 = await sale.auction.floor_usd6(block=NEXT_BLOCK)
+        governance = await governance_of(sale.vehicle)
+        if floor_usd6 is None or governance is None:
+            return cls()
+        first_usd6 = await governance.covenants.read("firstFloorUsd6", block=NEXT_BLOCK)
+        if not sale.bids or sale.stage(now) in (Stage.CURED, Stage.OVERDUE):
+            return cls(first_usd6=first_usd6)
+        return cls(
+            first_usd6=first_usd6,
+            next_usd6=next_floor_up(floor_usd6) if sale.lot else floor_usd6,
+            next_until=sale.bids[-1].at + _LOWER_FLOOR_SECONDS,
+        )
+
+    def starting_at(self, time: int) -> Iterator[tuple[int, int]]:
+        """Yield each number of auctions from this time on, and the last one's highest floor."""
+        floor_usd6 = self.next_usd6 if time < self.next_until else self.first_usd6
+        for count in range(1, MAX_AUCTIONS + 1):
+            yield count, floor_usd6
+            floor_usd6 = next_floor_up(floor_usd6)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Prospects:
+    """A running auction must first fail, which takes `blocked_days`."""
+
+    now: int
+    blocked_days: int
+    floors: _Floors
+    loans: Sequence[LoanReading]
+    incomes_usd6: Sequence[int]
+
+    def by_vote(self) -> Iterator[_Option]:
+        opening = self.now + (self.blocked_days + _VOTE_DAYS) * SECONDS_A_DAY
+        for count, floor_usd6 in self.floors.starting_at(opening):
+            days = self.blocked_days + count * (_VOTE_DAYS + _AUCTION_DAYS)
+            yield _Option(floor_usd6=floor_usd6, owed_usd6=_owed_up(self.loans, days))
+
+    def by_default(self) -> Iterator[_Option]:
+        """Yield the routes whose default the repeated days cannot cure, the most senior first."""
+        for rank, loan in enumerate(self.loans, start=1):
+            seniors = self.loans[: rank - 1]
+            defaults = list(_daily_defaults(loan, seniors, self.incomes_usd6, self.now))
+            for first in range(self.blocked_days, _MAX_WAIT_DAYS + 1):
+                if first > self.blocked_days and defaults[first - 1]:
+                    continue
+                at = self.now + first * SECONDS_A_DAY
+                default = ByDefault(rank=rank, agent=loan.state.terms.agent, at=at)
+                for count, floor_usd6 in self.floors.starting_at(at):
+                    last = first + count * _AUCTION_DAYS
+                    if all(defaults[first : last + 1]):
+                        owed_usd6 = _outbidding_up(seniors, last)
+                        yield _Option(floor_usd6=floor_usd6, owed_usd6=owed_usd6, default=default)
 
 
 async def choose_route(
     platform: Platform, sale: Sale, price_usd6: int, day: PlannedDay | None
 ) -> ByVote | ByDefault:
     """`day` is repeated during the sale. Raises Incoherent with a price that works."""
-    reading = await read_loans(platform, sale.cluster_id, await platform.client.block())
-    loans = reading.loans if reading else ()
-    floor_usd6 = await sale.auction.floor_usd6(block=NEXT_BLOCK) or 0
-    owed_usd6 = _owed_up(loans, (_VOTE_DAYS + _AUCTION_DAYS) * SECONDS_A_DAY)
-    if price_usd6 >= max(floor_usd6, owed_usd6):
-        return ByVote(await _voters(platform, sale.cluster_id))
-    reason = "it does not repay the loans with interest, and none is heading for a default"
-    default = await _lasting_default(platform, sale.cluster_id, loans, day)
-    if default:
-        seconds = default.at - await platform.now() + _AUCTION_DAYS * SECONDS_A_DAY
-        seniors_usd6 = _owed_up(loans[: default.rank - 1], seconds)
-        next_bid_usd6 = default.first_bid_usd6 * (BPS + _MIN_RAISE_BPS) // BPS + UNIT
-        owed_usd6 = min(owed_usd6, max(seniors_usd6, next_bid_usd6))
-        reason = "it must beat a first bid that repays the senior loans, which are not in default"
-        if price_usd6 >= max(floor_usd6, owed_usd6):
-            return default
-    if floor_usd6 >= owed_usd6:
-        reason = "it is below the auction's floor"
+    now = await platform.now()
+    loans = await _loans(platform, sale.cluster_id)
+    free_at = sale.lot.ends_at if sale.lot and sale.stage(now) is Stage.BIDDING else now
+    prospects = _Prospects(
+        now=now,
+        blocked_days=-((now - free_at) // SECONDS_A_DAY),
+        floors=await _Floors.read(sale, now),
+        loans=loans,
+        incomes_usd6=await _incomes_usd6(platform, sale.cluster_id, day, now),
+    )
+    too_high = []
+    for option in chain(prospects.by_vote(), prospects.by_default()):
+        if price_usd6 >= option.min_usd6:
+            return option.default or ByVote(await _voters(platform, sale.cluster_id))
+        too_high.append(option)
+    lowest = min(too_high, key=lambda option: option.min_usd6)
     # The debt grows every second, and the suggested price must still work when the user tries it.
     rate_bps = max((loan.service.rate_bps for loan in loans), default=0)
-    owed_usd6 += interest_up(owed_usd6, rate_bps, SECONDS_A_DAY)
-    raise too_low(price_usd6, max(floor_usd6, owed_usd6), reason)
+    owed_usd6 = lowest.owed_usd6 + interest_up(lowest.owed_usd6, rate_bps, SECONDS_A_DAY)
+    raise too_low(price_usd6, max(lowest.floor_usd6, owed_usd6), lowest.obstacle)
+
+
+async def first_bid_usd6(platform: Platform, cluster_id: int, rank: int) -> int:
+    """The bid with which a loan's agent can open an auction today. It repays the senior loans."""
+    return _owed_up((await _loans(platform, cluster_id))[: rank - 1], days=1)
+
+
+async def _loans(platform: Platform, cluster_id: int) -> Sequence[LoanReading]:
+    reading = await read_loans(platform, cluster_id, await platform.client.block())
+    return reading.loans if reading else ()
 
 
 def too_low(price_usd6: int, min_usd6: int, reason: str) -> Incoherent:
@@ -88,32 +195,20 @@ def too_low(price_usd6: int, min_usd6: int, reason: str) -> Incoherent:
     )
 
 
-def _owed_up(loans: Sequence[LoanReading], seconds: int) -> int:
+def _owed_up(loans: Sequence[LoanReading], days: int) -> int:
     """The most that the loans can be owed after this time."""
     return sum(
-        loan.debt_usd6 + interest_up(loan.debt_usd6, loan.service.rate_bps, seconds)
+        loan.debt_usd6 + interest_up(loan.debt_usd6, loan.service.rate_bps, days * SECONDS_A_DAY)
         for loan in loans
     )
 
 
-async def _lasting_default(
-    platform: Platform, cluster_id: int, loans: Sequence[LoanReading], day: PlannedDay | None
-) -> ByDefault | None:
-    """Find the most senior loan whose default the repeated days cannot cure during an auction."""
-    now = await platform.now()
-    incomes_usd6 = await _incomes_usd6(platform, cluster_id, day, now)
-    for rank, loan in enumerate(loans, start=1):
-        seniors = loans[: rank - 1]
-        defaults = list(_daily_defaults(loan, seniors, incomes_usd6, now))
-        for days in range(_MAX_WAIT_DAYS + 1):
-            if all(defaults[days : days + _AUCTION_DAYS + 1]):
-                return ByDefault(
-                    rank=rank,
-                    agent=loan.state.terms.agent,
-                    at=now + days * SECONDS_A_DAY,
-                    first_bid_usd6=_owed_up(seniors, (days + 1) * SECONDS_A_DAY),
-                )
-    return None
+def _outbidding_up(seniors: Sequence[LoanReading], days: int) -> int:
+    """A bid that beats the first one, and repays `seniors`, in an auction that ends in `days`."""
+    first_usd6 = _owed_up(seniors, days - _AUCTION_DAYS + 1)
+    if not first_usd6:
+        return 0
+    return max(_owed_up(seniors, days), first_usd6 * (BPS + _MIN_RAISE_BPS) // BPS + UNIT)
 
 
 def _daily_defaults(
@@ -144,7 +239,7 @@ async def _incomes_usd6(
     daily_usd6 = await _after_costs_usd6(platform, cluster_id, day) if day else 0
     return [
         waiting_usd6 + days * daily_usd6 + replace(prepaid, now=now + days * SECONDS_A_DAY).due_usd6
-        for days in range(_MAX_WAIT_DAYS + _AUCTION_DAYS + 1)
+        for days in range(_FORECAST_DAYS)
     ]
 
 
@@ -153,7 +248,7 @@ async def _after_costs_usd6(platform: Platform, cluster_id: int, day: PlannedDay
     gpu_hours = 24 * spec.gpu_count
     available_seconds = int(spec.gpu_count * SECONDS_A_DAY * day.hour.uptime)
     cost = cost_terms(spec).cost(24, int(gpu_hours * day.hour.watts), available_seconds)
-    return int(gpu_hours * day.hour.utilisation * day.rent_usd6 - cost)
+    return int(gpu_hours * day.hour.utilisation * day.rent_usd6 + day.revenue_usd6 - cost)
 
 
 async def _voters(platform: Platform, cluster_id: int) -> list[Address]:

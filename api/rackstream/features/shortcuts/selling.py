@@ -1,8 +1,9 @@
 """Sells a cluster on a local chain, through the real contracts.
 
 1. The holders vote for the sale. If the price does not cover the debt, a lender enforces a default.
-2. The buyer's bid wins the auction, which pays the lenders, the operator and the holders.
-3. The last hour is reported, the reserve is distributed, and the income finishes streaming.
+2. While the floor is above the price, the auction fails, and step 1 opens one with a lower floor.
+3. The buyer's bid wins the auction, which pays the lenders, the operator and the holders.
+4. The last hour is reported, the reserve is distributed, and the income finishes streaming.
 
 A cluster without an offering has no auction: its issuer retires it, and the buyer pays the holders.
 Each stage reads the chain first, so the same call continues after an interruption.
@@ -11,7 +12,7 @@ Each stage reads the chain first, so the same call continues after an interrupti
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
@@ -21,11 +22,11 @@ from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS, CapitalProceeds
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import EARNED_SCALE, ProceedsKind
+from rackstream.chain.views import EARNED_SCALE, ClusterStatus, ProceedsKind
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
 from rackstream.errors import Conflict, Malformed
 from rackstream.features.auctions import plans as auctions
-from rackstream.features.auctions.reader import AuctionReader, Sale, read_sale
+from rackstream.features.auctions.reader import AuctionReader, Sale, Stage, read_sale
 from rackstream.features.clusters.plans import retire
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.loans.contract import Facility
@@ -35,11 +36,19 @@ from rackstream.features.loans.reader.vehicles import PriceDivision
 from rackstream.features.offerings.contract import Office, offered_by
 from rackstream.features.platform.reader import members_of
 from rackstream.features.prepayments.plans import refund_step
+from rackstream.features.shortcuts import sale_report
 from rackstream.features.shortcuts.business_days import distribution
 from rackstream.features.shortcuts.fast_forward import FastForward, require_fast_forward
 from rackstream.features.shortcuts.repeated_days import RepeatedDays
 from rackstream.features.shortcuts.role_play import RolePlay, StandIn
-from rackstream.features.shortcuts.sale_route import ByDefault, ByVote, choose_route, too_low
+from rackstream.features.shortcuts.sale_route import (
+    MAX_AUCTIONS,
+    ByDefault,
+    ByVote,
+    choose_route,
+    first_bid_usd6,
+    too_low,
+)
 from rackstream.features.votes import plans as votes
 from rackstream.features.votes.reader import read_votes
 from rackstream.formatting import price
@@ -67,6 +76,11 @@ class CompletedSale:
     start: int
     end: int
     is_idle: bool
+    auctions: Sequence[sale_report.OpenedAuction]
+    shortfalls: Sequence[sale_report.UnpaidLender]
+    prepaid_released_usd6: int
+    prepaid_refunded_usd6: int
+    other_clusters: Sequence[int]
 
 
 async def sell(
@@ -89,6 +103,7 @@ async def sell(
     vehicle = await offered_by(platform, cluster_id)
     sold_by, division = await (seller.auction() if vehicle else seller.sell_directly())
     reserve_usd6 = await seller.wind_down()
+    prepaid = await read_prepaid(platform, cluster_id)
     return CompletedSale(
         sold_by=sold_by,
         division=division,
@@ -97,6 +112,15 @@ async def sell(
         start=start,
         end=await platform.now(),
         is_idle=cluster_id not in seller.days.days,
+        auctions=await sale_report.read_auctions(platform, vehicle) if vehicle else [],
+        shortfalls=await sale_report.read_shortfalls(platform, vehicle) if vehicle else [],
+        prepaid_released_usd6=sale_report.released_early_usd6(prepaid),
+        prepaid_refunded_usd6=sum(held.refunded_usd6 for held in prepaid.prepayments),
+        other_clusters=[
+            other
+            for other in range(1, await platform.registry.cluster_count() + 1)
+            if (await platform.cluster(other)).status is ClusterStatus.LIVE
+        ],
     )
 
 
@@ -126,9 +150,10 @@ class _Seller:
     async def auction(self) -> tuple[SoldBy, PriceDivision]:
         sale, _ = await read_sale(self.platform, self.cluster_id)
         if not sale.is_sold:
-            if sale.lot is None:
-                await self._open_auction(sale)
-            await self._win_auction()
+            if await self._can_win(sale):
+                await self._finish_auction()
+            else:
+                await self._hold_auctions(sale)
         sale, block = await read_sale(self.platform, self.cluster_id)
         if not sale.is_sold or sale.division is None:
             raise Conflict(
@@ -137,8 +162,7 @@ class _Seller:
                 value=self.cluster_id,
             )
         self._require_same_price(sale.bids[0].amount_usd6)
-        refunds = (auctions.withdrawal(sale, bidder) for bidder in sale.refundable_usd6)
-        await self.parties.send(_BUYER, *refunds)
+        await self._refund_bids(sale)
         *_, opening = await AuctionReader(self.platform).openings(sale.auction, block)
         is_enforced = opening.fields["facility"] != ZERO_ADDRESS
         return SoldBy.DEFAULT if is_enforced else SoldBy.VOTE, sale.division
@@ -148,23 +172,56 @@ class _Seller:
             message = f"cluster {self.cluster_id} was already sold, for {price(paid_usd6)}"
             raise Conflict(message, value=self.price_usd6, limit=paid_usd6)
 
-    async def _open_auction(self, sale: Sale) -> None:
+    async def _can_win(self, sale: Sale) -> bool:
+        """Whether a running auction can sell at the price. Raises if it will sell at another."""
+        stage = sale.stage(await self.platform.now())
+        if stage not in (Stage.BIDDING, Stage.CLOSING):
+            return False
+        leading_usd6 = sale.bids[0].amount_usd6
+        if stage is Stage.BIDDING and self.price_usd6 >= sale.min_bid_usd6:
+            return True
+        if sale.is_below_floor:
+            return False
+        if leading_usd6 == self.price_usd6:
+            return True
+        leading = price(leading_usd6)
+        if stage is Stage.BIDDING:
+            reason = f"a bid of {leading} leads the running auction"
+            raise too_low(self.price_usd6, sale.min_bid_usd6, reason)
+        message = f"bidding has ended, and a bid of {leading} has won. Sell for exactly that"
+        raise Conflict(message, value=self.price_usd6, limit=leading_usd6)
+
+    async def _hold_auctions(self, sale: Sale) -> None:
+        """Open auctions until one sells, or until the default is cured."""
         day = self.days.days.get(self.cluster_id)
         route = await choose_route(self.platform, sale, self.price_usd6, day)
-        if isinstance(route, ByDefault):
-            await self._enforce(route)
-        else:
-            await self._wind_up(route, sale)
+        if sale.lot is not None:
+            sale = await self._finish_auction()
+        for _ in range(MAX_AUCTIONS):
+            await self._refund_bids(sale)
+            if isinstance(route, ByDefault):
+                await self._enforce(route)
+            else:
+                await self._wind_up(route, sale)
+            sale = await self._finish_auction()
+            if sale.is_sold or (isinstance(route, ByDefault) and not sale.defaulted):
+                return
+
+    async def _refund_bids(self, sale: Sale) -> None:
+        refunds = (auctions.withdrawal(sale, bidder) for bidder in sale.refundable_usd6)
+        await self.parties.send(_BUYER, *refunds)
 
     async def _enforce(self, route: ByDefault) -> None:
         await self.days.wait_until(route.at)
-        bid_usd6 = route.first_bid_usd6
+        bid_usd6 = await first_bid_usd6(self.platform, self.cluster_id, route.rank)
         await self.parties.top_up(route.agent, bid_usd6)
         await self.parties.act(route.agent, auctions.enforce, self.cluster_id, route.rank, bid_usd6)
 
     async def _wind_up(self, route: ByVote, sale: Sale) -> None:
         vehicle = sale.vehicle
-        terms = _BUYER, self.price_usd6, int(ProceedsKind.SALE), _TERMS_OF_SALE
+        # Each auction needs a vote of its own, and equal proposals would have the same id.
+        document = (int.from_bytes(_TERMS_OF_SALE) + sale.number).to_bytes(32)
+        terms = _BUYER, self.price_usd6, int(ProceedsKind.SALE), document
         call = VehicleCall.to(vehicle, "windUp", *terms)
         sponsor = await vehicle.sponsor()
         if not (await vehicle.consent_of(call.target, call.data, Office.HOLDERS)).agreed:
@@ -192,16 +249,18 @@ class _Seller:
         await self.days.wait_until(await governor.read("proposalDeadline", proposal.id) + 1)
         await act(sponsor, votes.execute, cluster_id, proposal.hex_id)
 
-    async def _win_auction(self) -> None:
+    async def _finish_auction(self) -> Sale:
+        """Bid if the price is high enough, wait for the auction's end, and close it."""
         sale, _ = await read_sale(self.platform, self.cluster_id)
-        if sale.bids[0].amount_usd6 != self.price_usd6 or sale.is_below_floor:
-            if self.price_usd6 < sale.min_bid_usd6:
-                raise too_low(self.price_usd6, sale.min_bid_usd6, "an auction is already running")
-            await self.parties.top_up(_BUYER, self.price_usd6)
-            await self.parties.act(_BUYER, auctions.bid, self.cluster_id, self.price_usd6)
-        if lot := await sale.auction.lot():
-            await self.days.wait_until(lot.ends_at)
+        if sale.stage(await self.platform.now()) is Stage.BIDDING:
+            if await self._can_win(sale) and sale.bids[0].amount_usd6 != self.price_usd6:
+                await self.parties.top_up(_BUYER, self.price_usd6)
+                await self.parties.act(_BUYER, auctions.bid, self.cluster_id, self.price_usd6)
+            if lot := await sale.auction.lot():
+                await self.days.wait_until(lot.ends_at)
         await self.parties.act(_BUYER, auctions.close, self.cluster_id)
+        sale, _ = await read_sale(self.platform, self.cluster_id)
+        return sale
 
     async def wind_down(self) -> int:
         """Pay out everything that the retired cluster still holds. Returns its reserve."""

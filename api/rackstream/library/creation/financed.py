@@ -11,11 +11,11 @@ from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict, InvalidInput, KeyRefused
 from rackstream.features.clusters import held_chips
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.offerings.creation import find_offered
+from rackstream.features.offerings.creation import compare_with_forecast, find_offered
 from rackstream.features.shortcuts import accounts, hours
 from rackstream.features.shortcuts.deal_terms import DealTerms
 from rackstream.features.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
-from rackstream.features.shortcuts.financing import Financing
+from rackstream.features.shortcuts.financing import Financing, offering_plan
 from rackstream.features.shortcuts.role_play import Confirmation, RolePlay, StandIn
 from rackstream.formatting import counted, percent, price
 from rackstream.kit.cli.needs import Needs
@@ -81,6 +81,10 @@ async def _create(
     )
     await financing.carry_out()
     await _say_result(run, financing, seconds=await platform.now() - planned_at)
+    # Programs often send this order unread, and then print only its outcome.
+    for term in order.terms:
+        if term.startswith("Warning:"):
+            run.say(term)
 
 
 create = Verb("create", _create, Needs("the issuer"))
@@ -105,6 +109,9 @@ def _terms(
             f"The offering publishes a forecast: {percent(forecast.utilisation_bps, BPS)} of the"
             f" GPU-hours are sold, at {price(forecast.price_usd6)} each."
         )
+        offered = replace(cluster, offering=offering_plan(cluster, deal, operator, closes_at=0))
+        if deal.loans and offered.outlook().cases:
+            terms += compare_with_forecast(offered, takes_risk=True)
     return [
         *terms,
         f"The sponsor is {sponsor}, and the operator is {operator}.",

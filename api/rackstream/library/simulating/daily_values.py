@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
-from typing import Final, TypeGuard, TypeVar
+from typing import Final, NamedTuple, TypedDict, TypeGuard, TypeVar
 
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.revenue.outlook import MAX_RENT_USD6
@@ -18,7 +18,7 @@ from rackstream.features.shortcuts.hours import GpuHour
 from rackstream.formatting import SECONDS_A_DAY, price
 from rackstream.library import values
 from rackstream.library.values import Amount
-from rackstream.option_names import option
+from rackstream.option_names import option, uses_keywords
 
 _Value = TypeVar("_Value")
 
@@ -27,6 +27,30 @@ Daily = Amount | Collection[Amount] | Mapping[str, Amount | Collection[Amount]]
 
 DEFAULT_DAYS: Final = 30
 DEFAULT_MODEL: Final = "simulated-model"
+
+
+class _Sales(NamedTuple):
+    """One day's rent, revenue and token prices, by keyword."""
+
+    prices: Mapping[str, object]
+    model: str | None
+
+
+class DailyKeywords(TypedDict, total=False):
+    """The keywords of `simulate`."""
+
+    uptime: Daily
+    utilisation: Daily
+    watts: Daily | None
+    rent: Daily | None
+    revenue: Daily | None
+    input_price: Daily | None
+    input_throughput: Daily | None
+    output_price: Daily | None
+    output_throughput: Daily | None
+    cached_price: Daily | None
+    cached_throughput: Daily | None
+    model: Daily | None
 
 
 @dataclass(frozen=True)
@@ -48,30 +72,36 @@ class DailyValues:
         busy = _each_day(values.share_of_time, "utilisation", self.given["utilisation"], days)
         powers = _each_day(_watts, "watts", self.given["watts"], days)
         sales = self._sales(days)
-        planned = []
+        planned: list[PlannedDay] = []
         for uptime, utilisation, watts, sold in zip(uptimes, busy, powers, sales, strict=True):
             if not is_list(self.given["utilisation"]):
                 utilisation = min(utilisation, uptime)
             if not is_list(self.given["watts"]) and not uptime:
                 watts = Fraction()
-            hour = GpuHour.of(spec, uptime=uptime, utilisation=utilisation, watts=watts)
-            day = PlannedDay(hour, *sold)
+            try:
+                hour = GpuHour.of(spec, uptime=uptime, utilisation=utilisation, watts=watts)
+                day = _day(hour, sold, spec.gpu_count)
+            except InvalidInput as error:
+                if self.lengths():
+                    error.reword(f"on day {len(planned) + 1:,}, {error.message}")
+                raise
             if day.inference:
                 # The note checks the model's name and the number of tokens.
                 day.inference.note_down(spec.gpu_count * SECONDS_A_DAY)
             planned.append(day)
         return planned
 
-    def _sales(self, days: int) -> list[tuple[int, Inference | None]]:
+    def _sales(self, days: int) -> list[_Sales]:
         read = partial(values.optional, values.number)
         columns = {
-            key: _each_day(read, key, self.given[key], days) for key in ("rent", *TOKEN_KEYS)
+            key: _each_day(read, key, self.given[key], days)
+            for key in ("rent", "revenue", *TOKEN_KEYS)
         }
         models = _each_day(
             partial(values.optional, values.text), "model", self.given["model"], days
         )
         return [
-            _sold({key: column[day] for key, column in columns.items()}, models[day])
+            _Sales({key: column[day] for key, column in columns.items()}, models[day])
             for day in range(days)
         ]
 
@@ -97,9 +127,21 @@ def is_by_cluster(value: object) -> TypeGuard[Mapping[str, object]]:
     return hasattr(value, "keys") and all(str(label)[:1].isalpha() for label in value.keys())  # noqa: SIM118
 
 
+def needs_one_column(name: str) -> InvalidInput:
+    return InvalidInput(
+        f"{name} is a whole table: pass one column, such as frame['{name}'], or name the columns"
+        " after the clusters"
+    )
+
+
 def _each_day(
     convert: Callable[[str, object], _Value], name: str, given: object, days: int
 ) -> list[_Value]:
+    if callable(given):
+        example = f"[f(day) for day in range({days})]"
+        raise InvalidInput(f"{name} is a function: give one value per day, such as {example}")
+    if hasattr(given, "columns"):
+        raise needs_one_column(name)
     if not is_list(given):
         return [convert(name, given)] * days
     if len(given) != days:
@@ -114,16 +156,31 @@ def _watts(name: str, value: object) -> Fraction | None:
     return values.optional(values.quantity, name, value)
 
 
-def _sold(day: Mapping[str, object], model: str | None) -> tuple[int, Inference | None]:
-    """Return the revenue per busy GPU-hour, and the inference that earns it."""
-    if tokens := read_token_sales(day):
+def _day(hour: GpuHour, sales: _Sales, gpus: int) -> PlannedDay:
+    prices, model = sales
+    inference = Inference(model) if model else None
+    if prices["revenue"] is not None:
+        if others := [key for key in ("rent", *TOKEN_KEYS) if prices[key] is not None]:
+            raise InvalidInput(f"give either {option('revenue')} or {option(others[0])}")
+        usd6 = _dollars("revenue", prices["revenue"], 24 * gpus * MAX_RENT_USD6, "one day")
+        return PlannedDay(hour, 0, inference, revenue_usd6=usd6)
+    if tokens := read_token_sales(prices):
         inputs = tokens.input.per_second + tokens.cached.per_second
         inference = Inference(model or DEFAULT_MODEL, inputs, tokens.output.per_second)
-        return tokens.rent_down_usd6, inference
-    value = day["rent"]
-    if value is None:
-        raise InvalidInput(f"name the dollars that a busy GPU-hour brings with {option('rent')}")
-    usd6 = values.dollars("rent", value)
-    if usd6 > MAX_RENT_USD6:
-        raise Malformed("rent", value, f"at most {price(MAX_RENT_USD6)} for one GPU-hour")
-    return usd6, Inference(model) if model else None
+        return PlannedDay(hour, tokens.rent_down_usd6, inference)
+    if prices["rent"] is None:
+        example = "rent=2.10" if uses_keywords() else "--rent 2.10"
+        raise InvalidInput(
+            f"rent is missing: give dollars per busy GPU-hour, such as {example}, or dollars per"
+            f" day as {option('revenue')}"
+        )
+    return PlannedDay(
+        hour, _dollars("rent", prices["rent"], MAX_RENT_USD6, "one GPU-hour"), inference
+    )
+
+
+def _dollars(name: str, value: object, max_usd6: int, unit: str) -> int:
+    usd6 = values.dollars(name, value)
+    if usd6 > max_usd6:
+        raise Malformed(name, value, f"at most {price(max_usd6)} for {unit}")
+    return usd6

@@ -96,7 +96,10 @@ async def _plan(
     cluster = await platform.cluster(cluster_id)
     if cluster.status is not ClusterStatus.LIVE:
         status = cluster.status.name.lower()
-        raise Conflict(f"cluster {cluster_id} is {status}, not live", value=cluster_id)
+        message = f"cluster {cluster_id} is {status}, not live"
+        if cluster.status is ClusterStatus.RETIRED:
+            message += ". A sale is final, unless you make it inside `with platform.branch():`"
+        raise Conflict(message, value=cluster_id)
     epoch = max(cluster.first_epoch, await platform.now() // EPOCH_SECONDS)
     spec, _ = await platform.registry.spec_at(cluster_id, epoch)
     return given.plan(days, spec)
@@ -187,6 +190,10 @@ class _ClusterRun:
             own.append(
                 f"The income includes {dollars(other)} from payments that were not simulated."
             )
+        spec = self.cluster.spec_at(self.business.start)
+        powers = (day.hour.power_warning(spec) for day in self.business.plan)
+        if too_low := next(filter(None, powers), None):
+            own.append(too_low)
         own += self.debt.warnings()
         own += await self._lease_warnings()
         if self.business.payer.address == AGENT and any(
@@ -227,7 +234,7 @@ class _ClusterRun:
             for epoch in business.epochs(day):
                 leased = sum(lease.gpus for lease in leases if lease.covers(Epoch(epoch)))
                 gpus = self.cluster.spec_at(epoch).gpu_count
-                sold = gpus * planned.hour.utilisation if planned.rent_usd6 else 0
+                sold = gpus * planned.hour.utilisation if business.incomes_usd6[day] else 0
                 has_lease |= leased > 0
                 twice += min(max(leased + sold - gpus, 0), sold)
         warnings = []

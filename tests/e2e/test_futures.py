@@ -1,0 +1,143 @@
+"""Branches of a local platform, and sales below an auction's first floor."""
+
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+
+import pytest
+
+import rackstream
+from rackstream.errors import Conflict, NotFound
+from tests.compatibility.stored import get
+from tests.e2e.test_deal import (
+    ALICE,
+    BANK,
+    BOB,
+    CAROL,
+    DAN,
+    FUND,
+    USD,
+    assert_flows_explain_wallets_and_rates,
+    create,
+    loan,
+    refusal,
+    rows_of,
+)
+
+
+@pytest.fixture(scope="module")
+def started():
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        yield platform
+
+
+@pytest.fixture
+def platform(started):
+    with started.branch():
+        yield started
+
+
+def test_branch__ended_by_an_error__restores_chain_record_and_reporter(platform):
+    create(platform, share_price=None, loans=None).send()
+    platform.report_hour("SPV", utilisation=0.25)
+    gift = platform.as_account(ALICE).transfer("SPV", BOB, 1)
+
+    def state():
+        url = f"{platform.urls['reporter']}/v1/clusters"
+        return (
+            platform.web3.eth.get_block("latest").hash,
+            (platform.deployments / "31337.json").read_text(),
+            len(get(url)["clusters"]),
+            get(f"{url}/1")["lastEpoch"],
+        )
+
+    before = state()
+    with suppress(ZeroDivisionError), platform.branch():
+        hour = platform.report_hour("SPV", utilisation=1)
+        platform.create_cluster("B", "B", gpus=2, model="H100").send()
+        platform.simulate(["SPV", "B"], 2, rent=2)
+        stale = platform.as_account(ALICE).transfer("SPV", BOB, 2)
+        assert platform.sell_cluster("B", 1_000).other_clusters == [1]
+        with pytest.raises(Conflict, match="inside a branch"):
+            platform.reset()
+        platform.start_pages()
+        with pytest.raises(Conflict, match="pages or a gateway"), platform.branch():
+            pass
+        raise ZeroDivisionError
+
+    assert state() == before
+    assert "pages" not in platform.urls
+    with pytest.raises(Conflict, match="branch that has ended"):
+        stale.send()
+    assert gift.send().transactions
+    assert platform.report_hour("SPV", utilisation=0.5) == hour
+    assert [past.utilisation for past in platform.uptime("SPV").hours] == [0.5, 0.25]
+    other = platform.create_cluster("C", "C", gpus=4, model="H100")
+    for name in ("C", 2):
+        with pytest.raises(NotFound, match=r"add \.send"):
+            platform.simulate(name, 1, rent=2)
+    assert platform.cluster(other.send()).gpu_count == 4
+
+
+def test_sell_cluster__after_a_crash__lets_auctions_fail_and_names_each_shortfall(platform):
+    loans = [loan(90_000, rate="8%"), loan(35_000, lender=FUND, rate="15%")]
+    create(platform, loans=loans).send()
+    assert platform.simulate("SPV", 62, rent=0.4, utilisation=0.5).is_in_default
+    platform.as_account(BANK).enforce("SPV", 0).send()
+    assert "20 auctions" in refusal(platform, lambda: platform.sell_cluster("SPV", 0)).message
+
+    with platform.branch():
+        platform.advance(days=31)
+        sale = platform.sell_cluster("SPV", dollars=110_000)
+        assert [auction.is_sold for auction in sale.auctions] == [False, True]
+        assert (sale.days, [short.lender for short in sale.shortfalls]) == (30, [FUND])
+    with platform.branch():
+        platform.fund(DAN, 150_000)
+        platform.as_account(DAN).bid("SPV", 150_000).send()
+        assert refusal(platform, lambda: platform.sell_cluster(1, 85_000)).limit == 153_000 * USD
+    sale = platform.sell_cluster("SPV", dollars=85_000)
+
+    first, second, third = (auction.floor_usd6 for auction in sale.auctions)
+    assert (second, third) == pytest.approx((first * 0.75, first * 0.75**2))
+    assert (sale.sold_by, sale.days, sale.lenders_usd6) == ("default", 90, 85_000 * USD)
+    years = (62 + 90) / 365
+    unpaid = {short.lender: short.unpaid_usd6 / USD for short in sale.shortfalls}
+    owed = {BANK: 90_000 * (1 + 0.08 * years) - 85_000, FUND: 35_000 * (1 + 0.15 * years)}
+    assert unpaid == pytest.approx(owed, abs=5)
+    assert "TEST::4 is short $37," in str(sale)
+    assert rows_of(platform)[FUND].irr_bps == -10_000
+    assert_flows_explain_wallets_and_rates(platform)
+
+
+def test_sell_cluster__without_debt_below_the_floor__votes_twice_and_reports_prepayments(platform):
+    create(platform, loans=None).send()
+    platform.prepay("SPV", 36_500, days=365).send()
+    platform.as_account(CAROL).prepay("SPV", 3_650, days=365).send()
+
+    sale = platform.sell_cluster("SPV", dollars=45_000)
+
+    assert (sale.sold_by, len(sale.auctions)) == ("vote", 2)
+    assert sale.operator_usd6 + sale.holders_usd6 == 45_000 * USD
+    days_left = 365 - 30 - (sale.auctions[-1].start - sale.start) / timedelta(days=1)
+    assert sale.prepaid_released_usd6 / USD == pytest.approx(100 * days_left, abs=10)
+    assert sale.prepaid_refunded_usd6 == platform.balance(CAROL).balance_usd6 > 2_700 * USD
+    assert str(sale).count("of unearned prepayments") == 2
+    assert_flows_explain_wallets_and_rates(platform)
+
+
+def test_create_cluster__doubtful_or_changed_terms__warns_or_refuses(platform):
+    terms = {"loans": [loan(months=5)], "forecast": {"rent": 1.5, "utilisation": 0.9}}
+    outcome = create(platform, **terms).send()
+
+    assert "set months to 60" in str(outcome)
+    assert "the forecast leaves" in str(outcome)
+    assert create(platform, **terms).transactions == []
+    with pytest.raises(Conflict, match=r"another forecast.*reset\(\)"):
+        create(platform, **terms | {"forecast": 2})
+    for changes, words in (
+        ({"holders": {ALICE: 0.6, BOB: 0.4}}, "600 and 400"),
+        ({"loans": [loan(amount=5)]}, "lender, dollars, rate, months"),
+        ({"spec": {"tarif": 1}}, "in spec: did you mean 'tariff'"),
+        ({"gpus": 300_000}, "rackstream scenario"),
+    ):
+        assert words in refusal(platform, partial(create, platform, **changes)).message
