@@ -30,4 +30,5 @@ print(f"{'future':8}{'investor':15}{'invested':>10}{'received':>10}{'per year':>
 for name, result in returns.items():
     for row in result.rows:
         dollars = f"{row.invested_usd6 / 1e6:10,.0f}{row.received_usd6 / 1e6:10,.0f}"
-        print(f"{name:8}{names[row.owner]:15}{dollars}{row.irr_bps / 10_000:10.1%}")
+        rate = "unknown" if row.irr_bps is None else f"{row.irr_bps / 10_000:.1%}"
+        print(f"{name:8}{names[row.owner]:15}{dollars}{rate:>10}")

@@ -104,11 +104,11 @@ def test_deal__with_trades_and_a_gift__is_sold_by_vote_and_every_wallet_adds_up(
     platform.as_account(DAN).cancel(bid).send()
     assert platform.portfolio(DAN).offers == []
 
-    too_low = refusal(platform, lambda: platform.sell_cluster("SPV", dollars=130_000))
-    assert "floor" in too_low.message
+    too_low = refusal(platform, lambda: platform.sell_cluster("SPV", dollars=100_000))
+    assert "does not repay the loans" in too_low.message
     sale = platform.sell_cluster("SPV", dollars=too_low.limit // USD)
 
-    assert (sale.sold_by, sale.days, sale.unpaid_debt_usd6) == ("vote", 42, 0)
+    assert (sale.sold_by, sale.days, sale.unpaid_debt_usd6) == ("vote", 82, 0)
     meters = platform.uptime("SPV").meters
     assert meters.available_gpu_seconds == meters.contracted_gpu_seconds
     sold = {(day.model, day.output_tokens, day.income_usd6) for day in platform.sales(1, 60).rows}

@@ -178,9 +178,9 @@ def test_example__five_years_cut_to_two_months__runs_from_the_wheel(full):
     (full.folder / "five_years.png").unlink()
 
 
-def test_example__two_futures_after_ten_days__shows_the_junior_lenders_loss(full):
+def test_example__two_futures_after_50_days__shows_the_junior_lenders_loss(full):
     program = (PACKAGE.parents[1] / "examples/two_futures.py").read_text()
-    shorter = program.replace("days=180", "days=10").replace("days=90", "days=1")
+    shorter = program.replace("days=180", "days=50").replace("days=90", "days=1")
     done = full.run("python", "-c", shorter.replace("85_000", "110_000"))
 
     assert done.returncode == 0, done.stderr

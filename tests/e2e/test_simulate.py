@@ -106,7 +106,7 @@ def test_simulate__two_of_three_clusters__share_the_clock_and_the_third_is_down(
 
     assert (first.income_usd6, second.income_usd6) == (384 * 10**6, 96 * 10**6)
     assert (first.start, first.unpaid_operator_usd6) == (second.start, 0)
-    assert "running costs are unpaid" in str(second)
+    assert "running costs are unpaid" in " ".join(second.warnings)
     assert "Cluster 3 was down" in caplog.text
     assert [hour.uptime for hour in platform.uptime("C", hours=49).hours] == [*[0] * 48, 0.25]
 
@@ -159,8 +159,8 @@ def test_simulate__leased_gpus__warns_only_of_hours_that_are_sold_twice(platform
     platform.fund("TEST::4")
     platform.as_account("TEST::4").rent(platform.leases().offers[0], 4, 100).send()
 
-    assert "twice" not in str(platform.simulate("A", 1, utilisation=0.5, rent=2))
-    assert "48 leased GPU-hours" in str(platform.simulate("A", 1, utilisation=0.75, rent=2))
+    assert "twice" not in " ".join(platform.simulate("A", 1, utilisation=0.5, rent=2).warnings)
+    assert "48 leased GPU-hours" in platform.simulate("A", 1, utilisation=0.75, rent=2).warnings[0]
 
 
 def test_sales__of_the_local_gateway__have_its_model_and_requests(platform):
