@@ -13,13 +13,13 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, product
-from typing import Any, Final
+from itertools import chain, compress, product
+from typing import Any, Final, TypeVar
 
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import Contract
+from rackstream.chain.contracts import At, Contract
 from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
@@ -31,6 +31,7 @@ MAX_CALLS: Final = 32
 """The most calls in one request. The program returns its results as if they were contract code, so
 nodes limit them to 24,576 bytes in total. That leaves 768 bytes for each call."""
 
+_MAX_CODE_SIZES: Final = 500
 _PARALLEL: Final = 8
 _MAX_HEADERS: Final = 10_000
 
@@ -52,6 +53,7 @@ _APPEND: Final = bytes.fromhex(
 _RETURN: Final = bytes.fromhex("6000f3")  # PUSH 0 RETURN
 
 
+_Key = TypeVar("_Key")
 _Read = Callable[[LogFilter, int, int, bool], Awaitable[tuple[list[Log], int]]]
 
 
@@ -233,7 +235,7 @@ class BatchingClient(ChainClient):
 
 
 async def read_together(
-    client: ChainClient, reads: Sequence[tuple[Contract, str, *tuple[object, ...]]], block: int
+    client: ChainClient, reads: Sequence[tuple[Contract, str, *tuple[object, ...]]], block: At
 ) -> list[Any]:
     """Call view functions in batches, and return their values. Each of `reads` is a contract, a
     function name and its arguments. Raises the error of the first call that fails."""
@@ -241,17 +243,41 @@ async def read_together(
         (target.address, target.encode(name, *arguments)) for target, name, *arguments in reads
     ]
     answers = await map_concurrently(
-        lambda first: _call_together(client, calls[first : first + MAX_CALLS], block),
-        range(0, len(calls), MAX_CALLS),
-        _PARALLEL,
+        lambda batch: _call_together(client, batch, block), in_batches(calls, MAX_CALLS), _PARALLEL
     )
     values = []
     for (contract, name, *_), result in zip(reads, chain.from_iterable(answers), strict=True):
         if isinstance(result, RackstreamError):
             raise result
-        (value,) = contract.abi.functions[name].decode(result)
-        values.append(value)
+        decoded = contract.abi.functions[name].decode(result)
+        values.append(decoded[0] if len(decoded) == 1 else decoded)
     return values
+
+
+async def read_each(
+    contract: Contract, function: str, *leading: object, of: Iterable[_Key], block: At
+) -> dict[_Key, Any]:
+    """Call a view function in batches, with each of `of` as its last argument."""
+    keys = list(dict.fromkeys(of))
+    reads = [(contract, function, *leading, key) for key in keys]
+    return dict(zip(keys, await read_together(contract.client, reads, block), strict=True))
+
+
+async def with_code(client: ChainClient, accounts: Iterable[Address]) -> list[Address]:
+    """Select the accounts that have code, with one request for hundreds of them."""
+    found: list[Address] = []
+    for batch in in_batches(list(accounts), _MAX_CODE_SIZES):
+        # PUSH address, EXTCODESIZE, MSIZE, MSTORE for each; then MSIZE
+        program = b"".join(b"\x73" + address_bytes(account) + b"\x3b\x59\x52" for account in batch)
+        sizes = await client.execute(program + b"\x59" + _RETURN)
+        if len(sizes) != 32 * len(batch):
+            raise UndecodableAnswer(f"{len(batch)} code sizes", sizes)
+        found += compress(batch, map(any, in_batches(sizes, 32)))
+    return found
+
+
+def in_batches(items: Sequence[_Key], size: int) -> list[Sequence[_Key]]:
+    return [items[first : first + size] for first in range(0, len(items), size)]
 
 
 async def _call_together(

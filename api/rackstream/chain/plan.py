@@ -44,6 +44,9 @@ class Step:
     """The contract's error when this step has nothing left to do. The sender then skips the step.
     Set it only on a step that is due, and that a keeper or anybody else could send first."""
 
+    gas: int = 0
+    """A generous estimate of the gas, for a step of a long list. Its gas limit is at least this."""
+
     @property
     def approved_amount(self) -> int:
         """The allowance that an approval sets: the last word of `approve(spender, amount)`."""

@@ -100,6 +100,12 @@ groups:
         annotations:
           summary: A loan against shares was called, and its shares are sold unless it is repaid
           runbook: api/rackstream/keeper/README.md#rackstreamshareloancalled
+      - alert: RackstreamKeeperDeadlineAtRisk
+        expr: rackstream_keeper_deadlines_at_risk > 0
+        labels: {severity: page}
+        annotations:
+          summary: A keeper cannot issue an offering's shares in time
+          runbook: api/rackstream/keeper/README.md#rackstreamkeeperdeadlineatrisk
       - alert: RackstreamKeeperBudgetUsedUp
         expr: >-
           rackstream_keeper_spent_day_wei >= rackstream_keeper_budget_day_wei

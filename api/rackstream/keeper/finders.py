@@ -11,6 +11,7 @@ from rackstream.features.clusters.tasks import SpecTasks
 from rackstream.features.income.tasks import DistributionTasks
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.features.loans.tasks import LoanTasks, LoanWatch
+from rackstream.features.offerings.allotments import AllotmentTasks
 from rackstream.features.offerings.tasks import DeliveryWatch, LostWalletTasks, OfferingTasks
 from rackstream.features.payments.tasks import StuckPaymentTasks
 from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
@@ -30,6 +31,7 @@ def task_finders(
 ) -> list[TaskFinder]:
     """Create the task finders, in the order in which their tasks are sent."""
     return [
+        AllotmentTasks(context, settings.day_wei),
         FinalizeTasks(context),
         SpecTasks(context),
         DistributionTasks(context, settings.interval_s),

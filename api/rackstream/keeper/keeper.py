@@ -1,10 +1,10 @@
 """The keeper's main loop, which sends the transactions that are due.
 
-1. Find what is due (`finders.py`).
+1. Find what is due (`finders.py`), once for the whole round. Warn if a deadline would be missed.
 2. Wait for a delay of up to `turn_s`, which differs for each keeper and task. The keeper with the
    shortest delay does the task, and the others then find that it is no longer due.
-3. Send the transaction if the gas budget for the last 24 hours allows it, and follow it up until it
-   is mined.
+3. If the gas budget for the last 24 hours allows it (`budget.py`), check the task again, send its
+   transaction, and follow it until it is mined. Then take the next task.
 
 Killing the process loses nothing: due tasks are read from the chain, and a transaction is stored
 before it is sent. If a task is sent twice, gas is wasted, but nobody is paid twice.
@@ -13,21 +13,27 @@ before it is sent. If a task is sent twice, gas is wasted, but nobody is paid tw
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from functools import partial
+from time import monotonic
 from typing import Final
 
 import httpx
 import structlog
 
+from rackstream.chain.batches import read_each
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
+from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, Unavailable
+from rackstream.features.income.tasks import DISTRIBUTION_PURPOSES
+from rackstream.keeper.budget import Budget, Capacity
 from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
@@ -35,6 +41,7 @@ from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.lifecycle import Loop
 from rackstream.service.runtime import Runtime
+from rackstream.service.transactions.gas_cost import gas_price
 from rackstream.service.transactions.sender import Call
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.settings import KeeperSettings
@@ -46,8 +53,18 @@ _log = structlog.get_logger(__name__)
 
 _DAY_MS: Final = 86_400_000
 
-_FOLLOW_SECONDS: Final = 0.5
-"""The seconds between two polls of a transaction that is not mined yet."""
+_FOLLOW_SECONDS: Final = (0.05, 5)
+"""The seconds between two polls of a pending transaction, on the local and on a public chain."""
+
+_PATIENCE_SECONDS: Final = 30
+"""If a transaction is pending for this long, the round ends. The next one continues with it."""
+
+_WARNING_SECONDS: Final = 3_600
+"""The interval at which the warnings about deadlines are logged again."""
+
+
+class _StillPending(Exception):
+    """A transaction is not mined yet, so no other can be sent."""
 
 
 async def poll_each(finders: Sequence[TaskFinder]) -> None:
@@ -100,10 +117,13 @@ class Keeper:
             day_limit_wei=settings.day_wei,
         )
         self._sender = self._runtime.sender
-        # By purpose: when a task was first seen to be due, in loop time and in clock time.
+        # By purpose: when a task was first seen to be due, in real time and in clock time.
         self._due_since: dict[str, tuple[float, int]] = {}
         # Fees of mined transactions, which do not change.
         self._costs: dict[Digest, int] = {}
+        self._mined_today: set[str] = set()
+        self._deadline_warnings: list[str] = []
+        self._warned_at = 0
         self._is_over_budget = False
         self._is_started = False
 
@@ -130,7 +150,8 @@ class Keeper:
     @property
     def warnings(self) -> tuple[str, ...]:
         """Return the problems that need a person's attention, but do not stop the keeper."""
-        return tuple(warning for finder in self._finders for warning in finder.warnings)
+        found = (warning for finder in self._finders for warning in finder.warnings)
+        return (*self._deadline_warnings, *found)
 
     async def _start(self) -> None:
         deployment = self._platform.deployment
@@ -147,7 +168,7 @@ class Keeper:
                 _log.warning("waiting for the chain", reason=error.message)
                 is_sending = False
             pause = (
-                self._client.pace(_FOLLOW_SECONDS, 5) if is_sending else self._settings.poll_seconds
+                self._client.pace(*_FOLLOW_SECONDS) if is_sending else self._settings.poll_seconds
             )
             await asyncio.sleep(pause)
 
@@ -158,28 +179,78 @@ class Keeper:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def work(self) -> bool:
-        """Send or follow up the first due task's transaction. Return False if there was none to
-        send, or if the gas budget is spent."""
+        """Do one round of tasks. Return whether any transaction was sent."""
         await self._sender.record_outcomes()
-        due = [task for finder in self._finders for task in await finder.due()]
-        now = asyncio.get_running_loop().time(), self._clock.now()
+        due = {task: finder for finder in self._finders for task in await finder.due()}
+        now = monotonic(), self._clock.now()
         self._due_since = {task.purpose: self._due_since.get(task.purpose, now) for task in due}
-        for task in due:
-            since = self._due_since[task.purpose]
-            if now[0] < since[0] + self._turn(task) or now[1] < since[1] + task.after_seconds:
+        urgent = [task for task in due if task.deadline]
+        has_reserve = not urgent or await self._has_live_cluster()
+        budget = await self._budget(has_reserve)
+        await self._watch_deadlines(urgent, budget)
+        has_sent = False
+        for task in sorted(due, key=lambda task: task.deadline.at if task.deadline else math.inf):
+            if not (self._has_waited(task) and budget.allows(task)):
                 continue
-            if await self._is_mined(task):
-                # The transaction is mined, but a lagging node does not show its effect yet.
+            # A lagging node may not show the effect of a mined transaction yet.
+            if not await due[task].is_still_due(task) or await self._is_mined(task):
                 continue
-            spent = await self._spent_wei()
-            if spent >= self._settings.day_wei:
+            try:
+                has_sent |= await self._send(task)
+            except _StillPending:
+                return True
+            budget = await self._budget(has_reserve)
+        return has_sent
+
+    async def _send(self, task: Task) -> bool:
+        """Send a task, and wait until it is mined. Return False if it was not signed, as happens
+        while gas is too expensive. Raises _StillPending."""
+        assert task.step.to is not None
+        call = Call(task.purpose, task.step.to, task.step.data)
+        nonce = await self._client.nonce_of(self.address)
+        give_up_at = monotonic() + _PATIENCE_SECONDS
+        while monotonic() < give_up_at:
+            await self._sender.advance(call)
+            if not await self._sender.store.signed_with(self.address, nonce):
                 return False
-            if task.can_wait and 2 * spent >= self._settings.day_wei:
-                continue
-            assert task.step.to is not None
-            await self._sender.advance(Call(task.purpose, task.step.to, task.step.data))
-            return True
-        return False
+            await asyncio.sleep(self._client.pace(*_FOLLOW_SECONDS))
+            if await self._client.nonce_of(self.address) != nonce:
+                await self._sender.record_outcomes()
+                return True
+        raise _StillPending
+
+    async def _has_live_cluster(self) -> bool:
+        """Whether any cluster has gone live, and so can have income to distribute."""
+        registry = self._platform.registry
+        ids = range(1, await registry.cluster_count() + 1)
+        statuses = await read_each(registry, "statusOf", of=ids, block="latest")
+        return any(status >= ClusterStatus.LIVE for status in statuses.values())
+
+    async def _watch_deadlines(self, tasks: Sequence[Task], budget: Budget) -> None:
+        settings = self._settings
+        now = self._clock.now()
+        warnings: list[str] = []
+        if unsent := [task for task in tasks if task.purpose not in self._mined_today]:
+            capacity = Capacity(
+                budget=budget,
+                balance_wei=await self._client.balance_of(self.address),
+                gas_price=await gas_price(self._client),
+                max_gas_price=settings.max_fee_per_gas,
+                starts_at=now + math.ceil(settings.poll_seconds) + settings.turn_s,
+            )
+            warnings += capacity.warnings(unsent)
+        is_new = len(warnings) > len(self._deadline_warnings)
+        if is_new or now >= self._warned_at + _WARNING_SECONDS:
+            self._warned_at = now
+            for warning in warnings:
+                _log.warning("deadline at risk", reason=warning)
+        self._deadline_warnings = warnings
+        self.metrics.deadlines_at_risk.set(len(warnings))
+
+    def _has_waited(self, task: Task) -> bool:
+        real_since, clock_since = self._due_since[task.purpose]
+        is_my_turn = monotonic() >= real_since + self._turn(task)
+        return is_my_turn and self._clock.now() >= clock_since + task.after_seconds
 
     def _turn(self, task: Task) -> int:
         """Return this keeper's delay for a task, in seconds. Each keeper gets a different one."""
@@ -194,22 +265,28 @@ class Keeper:
         known = await self._sender.store.of(task.purpose)
         return any(tx.state is TransactionState.MINED for tx in known)
 
-    async def _spent_wei(self) -> int:
-        """Return the fees of the last 24 hours. Log a warning when they reach the budget."""
-        since = self._clock.now_ms() - _DAY_MS
-        recent = [tx.hash for tx in await self._sender.store.since(since)]
-        self._costs = {
-            tx_hash: self._costs[tx_hash] for tx_hash in recent if tx_hash in self._costs
-        }
-        for tx_hash in recent:
-            receipt = None if tx_hash in self._costs else await self._client.receipt(tx_hash)
-            if receipt is not None:
-                self._costs[tx_hash] = receipt.cost
-        spent = sum(self._costs.values())
-        limit = self._settings.day_wei
-        self.metrics.budget(spent, limit)
-        is_over = spent >= limit
-        if is_over and not self._is_over_budget:
-            _log.warning("daily budget for fees is used up", spent_wei=spent, limit_wei=limit)
-        self._is_over_budget = is_over
-        return spent
+    async def _budget(self, has_reserve: bool) -> Budget:
+        """Add up the fees of the last 24 hours. Log a warning when they reach the budget."""
+        recent = await self._sender.store.since(self._clock.now_ms() - _DAY_MS)
+        self._mined_today = {tx.purpose for tx in recent if tx.state is TransactionState.MINED}
+        self._costs = {tx.hash: self._costs[tx.hash] for tx in recent if tx.hash in self._costs}
+        for tx in recent:
+            is_known = tx.hash in self._costs or tx.state is TransactionState.DISPLACED
+            if not is_known and (receipt := await self._client.receipt(tx.hash)):
+                self._costs[tx.hash] = receipt.cost
+        distributions = (tx for tx in recent if tx.purpose.startswith(DISTRIBUTION_PURPOSES))
+        budget = Budget(
+            limit_wei=self._settings.day_wei,
+            spent_wei=sum(self._costs.values()),
+            distributions_wei=sum(self._costs.get(tx.hash, 0) for tx in distributions),
+            has_reserve=has_reserve,
+        )
+        self.metrics.budget(budget.spent_wei, budget.limit_wei)
+        if budget.is_used_up and not self._is_over_budget:
+            _log.warning(
+                "daily budget for fees is used up",
+                spent_wei=budget.spent_wei,
+                limit_wei=budget.limit_wei,
+            )
+        self._is_over_budget = budget.is_used_up
+        return budget

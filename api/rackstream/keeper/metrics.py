@@ -17,6 +17,9 @@ class Metrics(SendingMetrics):
         self._budget = self._gauge(
             "rackstream_keeper_budget_day_wei", "Most that may be paid within 24 hours, in wei."
         )
+        self.deadlines_at_risk = self._gauge(
+            "rackstream_keeper_deadlines_at_risk", "Deadlines that the keeper expects to miss."
+        )
         self._gas = self._summary("rackstream_keeper_gas", "Gas of mined transactions.", "task")
 
     def budget(self, spent_wei: int, limit_wei: int) -> None:

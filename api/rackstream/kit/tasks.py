@@ -26,7 +26,16 @@ REPORTERS_SECONDS: Final = 600
 """How long a keeper waits for the reporters to do a task before it does the task itself."""
 
 _MAX_DUE: Final = 32
-"""Before each transaction, the keeper simulates at most this many of a finder's tasks."""
+"""The most planned tasks of one finder in a round. A long queue must not delay distributions."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Deadline:
+    """The Unix time `at` by which some `work` must be done. A person can do it with `command`."""
+
+    at: int
+    work: str
+    command: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +55,9 @@ class Task:
 
     can_wait: bool = False
     """If true, the task is sent only while at least half of the daily gas budget is left."""
+
+    deadline: Deadline | None = None
+    """If set, the keeper warns when it cannot send the task in time. The step needs its `gas`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,8 +94,8 @@ class TaskContext:
 
 
 class TaskFinder:
-    """Base class for finding one kind of keeper task. Override `due` for quick checks, or `search`
-    for slow ones.
+    """Base class for finding one kind of keeper task. Override `search` for slow checks. For quick
+    checks of each cluster, use `ClusterTaskFinder`.
 
     All methods raise Unavailable or ChainError. The keeper then calls them again later.
     """
@@ -106,7 +118,7 @@ class TaskFinder:
         return ()
 
     async def due(self) -> list[Task]:
-        """Return the tasks to send now. The keeper calls this before each transaction.
+        """Return the tasks to send now. The keeper calls this once in each round.
 
         By default, simulate the planned tasks, drop those that revert, and return the rest.
         """
@@ -121,6 +133,10 @@ class TaskFinder:
                 due.append(task)
         return due
 
+    async def is_still_due(self, task: Task) -> bool:
+        """Check a task again just before it is sent. This must not read all clusters."""
+        return task.purpose in self.planned and await self.context.simulate(task.step) is not None
+
     async def poll(self) -> None:
         """Run `search` and replace the planned tasks, at most once every SEARCH_SECONDS."""
         block = await self.platform.client.block()
@@ -134,3 +150,29 @@ class TaskFinder:
             if warning not in self.warnings:
                 _log.warning(event, reason=warning)
         self.warnings = tuple(warnings)
+
+
+class ClusterTaskFinder(TaskFinder):
+    """A finder that checks every cluster in each round. Override `due_in`."""
+
+    def __init__(self, context: TaskContext) -> None:
+        super().__init__(context)
+        self._clusters_by_purpose: dict[str, ClusterId] = {}
+
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        raise NotImplementedError
+
+    async def due(self) -> list[Task]:
+        tasks = []
+        self._clusters_by_purpose = {}
+        for cluster_id in await self.context.clusters():
+            for task in await self.due_in(cluster_id):
+                tasks.append(task)
+                self._clusters_by_purpose[task.purpose] = cluster_id
+        return tasks + await super().due()
+
+    async def is_still_due(self, task: Task) -> bool:
+        cluster_id = self._clusters_by_purpose.get(task.purpose)
+        if cluster_id is None:
+            return await super().is_still_due(task)
+        return task in await self.due_in(cluster_id)

@@ -11,6 +11,7 @@ from prometheus_client import generate_latest
 
 from rackstream.chain.client import ChainClient
 from rackstream.features.loans.tasks import LoanTasks, LoanWatch
+from rackstream.features.offerings.allotments import AllotmentTasks
 from rackstream.features.offerings.tasks import OfferingTasks
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
 from tests.support.keeper import send_tasks, task_context
@@ -56,7 +57,7 @@ class Chores:
         self.client = client
         self.keeper = keeper
         context = task_context(client, borrowing.deployment(), keeper.address)
-        self.finders = OfferingTasks(context), LoanTasks(context)
+        self.finders = AllotmentTasks(context, 10**18), OfferingTasks(context), LoanTasks(context)
 
     async def due(self):
         for finder in self.finders:
@@ -133,6 +134,8 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     (later,) = await chores.due()
     # A keeper makes no call twice for the same purpose.
     assert again.purpose == same.purpose != later.purpose
+    assert again.can_wait
+    assert "have refused 1 investor" in chores.finders[0].warnings[0]
 
     travel_to(int(chain.pending_timestamp) + 7 * DAY)
     assert sorted(await chores.do()) == ["pay-hardware", "refund"]

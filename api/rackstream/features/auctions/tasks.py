@@ -51,10 +51,14 @@ class AuctionTasks(TaskFinder):
 
     async def due(self) -> list[Task]:
         """Return the due tasks, but close no auction if income was paused after `search` ran."""
-        tasks = await super().due()
-        if tasks and not self._closes_any and await pause(self.platform):
-            return [task for task in tasks if not task.purpose.startswith("close")]
-        return tasks
+        return [task for task in await super().due() if not await self._is_paused(task)]
+
+    async def is_still_due(self, task: Task) -> bool:
+        return await super().is_still_due(task) and not await self._is_paused(task)
+
+    async def _is_paused(self, task: Task) -> bool:
+        heeds_pause = task.purpose.startswith("close") and not self._closes_any
+        return heeds_pause and bool(await pause(self.platform))
 
     async def _find_due(
         self, block: Block, warnings: list[str], cluster_id: ClusterId, _: Vehicle

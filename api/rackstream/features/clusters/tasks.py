@@ -15,12 +15,13 @@ from rackstream.chain.views import Block
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.plans import apply_spec_step
-from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext
+from rackstream.types import ClusterId
 
 SPECS_A_STEP: Final = 20
 
 
-class SpecTasks(TaskFinder):
+class SpecTasks(ClusterTaskFinder):
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
         self._applied: FollowedEvents | None = None
@@ -85,16 +86,12 @@ class SpecTasks(TaskFinder):
             epoch = start - 1
         return starts[::-1]
 
-    async def due(self) -> list[Task]:
-        waterfall = self.platform.waterfall
-        tasks = []
-        for cluster_id in await self.context.clusters():
-            step = apply_spec_step(self.platform, cluster_id)
-            if await self.context.simulate(step) is None:
-                continue
-            has_income = (await waterfall.state(cluster_id)).received > 0
-            if has_income or await self.platform.has_old_core():
-                epoch = await self.platform.oracle.resolved_epoch(cluster_id)
-                purpose = f"apply-spec/{cluster_id}/{epoch}"
-                tasks.append(Task(purpose, step, can_wait=not has_income))
-        return tasks + await super().due()
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        step = apply_spec_step(self.platform, cluster_id)
+        if await self.context.simulate(step) is None:
+            return []
+        has_income = (await self.platform.waterfall.state(cluster_id)).received > 0
+        if not has_income and not await self.platform.has_old_core():
+            return []
+        epoch = await self.platform.oracle.resolved_epoch(cluster_id)
+        return [Task(f"apply-spec/{cluster_id}/{epoch}", step, can_wait=not has_income)]

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.loans.messages.calls import describe_call, short_id
 from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
@@ -16,7 +17,7 @@ from rackstream.features.offerings.reader.pending_calls import PendingCall, new_
 from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, Bonds
 from rackstream.features.reporters.reader import OpenDispute
 from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
-from rackstream.formatting import counted, dollars, utc
+from rackstream.formatting import SECONDS_A_DAY, counted, dollars, utc
 from rackstream.types import EPOCH_SECONDS, ZERO_DIGEST, Address, ClusterId
 
 
@@ -111,6 +112,25 @@ def final_terms(cluster_id: ClusterId) -> Notice:
     command = f"offering finalize {cluster_id} --file cluster.toml"
     action = _action("Fix the terms", cluster_id, "", command)
     return Notice(Kind.TERMS_DUE, WARNING, cluster_id, text, action)
+
+
+def allotment(offering: OfferingReading, now: int) -> Iterator[Notice]:
+    """Yield the deadline for issuing the shares. It becomes an alert if a day was not enough."""
+    if offering.state is not OfferingState.ALLOTTING:
+        return
+    cluster_id = offering.cluster_id
+    totals = offering.totals
+    deadline = offering.terms.closes_at + ALLOTMENT_SECONDS
+    would_fail = totals.issued_shares < offering.terms.soft_cap_shares
+    outcome = "the offering fails" if would_fail else "their investors get a refund instead"
+    text = (
+        f"Only {totals.issued_shares:,} of {counted(totals.subscribed_shares, 'paid share')} are"
+        " issued, and a keeper’s budget may not cover the rest. Unless they are issued by"
+        f" {utc(deadline)}, {outcome}."
+    )
+    action = _action("Issue them", cluster_id, "/offering", f"offering allot {cluster_id}")
+    severity = ALERT if now >= offering.terms.closes_at + SECONDS_A_DAY else WARNING
+    yield Notice(Kind.ALLOTMENT_DUE, severity, cluster_id, text, action, deadline=deadline)
 
 
 def consent(

@@ -172,6 +172,8 @@ class DutyReader:
         for office in (office for job, office in _CONSENTING.items() if job in jobs):
             for call in calls:
                 duties += messages.consent(cluster_id, call, office, debts=debts, now=block.time)
+        if _Job.SPONSOR in jobs or _Job.TRUSTEE in jobs:
+            duties += messages.allotment(offering, block.time)
         if _Job.TRUSTEE in jobs:
             change = await self._platform.registry.scheduled_spec(cluster_id, block=block.number)
             has_gpus = change is not None and change[0].gpu_set_root != ZERO_DIGEST

@@ -8,13 +8,18 @@ from typing import Final
 
 from rackstream.chain.block_time import Span
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.domain.revenue.prepayments import Prepayment
+from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import EventsUnavailable
 from rackstream.features.income.plans.waterfall import distribution_step
-from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext
 from rackstream.types import ClusterId
 
 LOOKBACK: Final = Span(100_000, 1)
 """How far back the keeper searches for a cluster's last distribution: more than a day."""
+
+DISTRIBUTION_PURPOSES: Final = ("distribute/", "release-prepaid/")
+"""The prefixes of these tasks' purposes. Half of the keeper's budget is reserved for them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,13 +30,14 @@ class _Distribution:
     at: int
 
 
-class DistributionTasks(TaskFinder):
+class DistributionTasks(ClusterTaskFinder):
     def __init__(self, context: TaskContext, interval_seconds: int) -> None:
         super().__init__(context)
         self._interval_seconds = interval_seconds
         self._waterfall = self.platform.waterfall
         self._distributions: dict[ClusterId, _Distribution] = {}
         self._all_released_at: dict[ClusterId, int] = {}
+        self._to_release: dict[ClusterId, list[Prepayment]] = {}
         self._distributed_at = context.gauge(
             "distributed_at_seconds",
             "Unix second of a cluster's last distribution of income, by whomever.",
@@ -43,48 +49,59 @@ class DistributionTasks(TaskFinder):
             "cluster",
         )
 
-    async def due(self) -> list[Task]:
-        tasks = [await self._task(cluster_id) for cluster_id in await self.context.clusters()]
-        return [task for task in tasks if task]
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        tasks = await self._find_due(cluster_id)
+        if not tasks:
+            self._to_release.pop(cluster_id, None)
+        return tasks
 
-    async def _task(self, cluster_id: ClusterId) -> Task | None:
+    async def _find_due(self, cluster_id: ClusterId) -> list[Task]:
         state = await self._waterfall.state(cluster_id)
         if state.received == 0:
-            return await self._release(cluster_id)
+            return await self._releases(cluster_id)
         split = state.received - state.undistributed
         now = (await self.platform.client.block()).time
         last = self._distributions.get(cluster_id)
         if last is None or last.split_usd6 != split:
             # Somebody has distributed since the last poll.
             last = _Distribution(split, await self._find_last_time(cluster_id))
+            if cluster_id in self._distributions:
+                self._to_release.pop(cluster_id, None)
             self._distributions[cluster_id] = last
         self._undistributed.labels(cluster_id).set(state.undistributed)
         self._distributed_at.labels(cluster_id).set(last.at)
         # Releases have a timer of their own, because others can distribute without releasing.
         since = min(last.at, self._all_released_at.get(cluster_id, 0))
         if now - since >= self._interval_seconds:
-            if release := await self._release(cluster_id):
-                return release
+            if releases := await self._releases(cluster_id):
+                return releases
             self._all_released_at[cluster_id] = now
         if now - last.at < self._interval_seconds:
-            return None
+            return []
         step = distribution_step(self.platform, cluster_id)
         # Reports release money from the escrow, so there can be work without new income.
         for_holders = await self.context.simulate(step)
         if for_holders is None or max(state.undistributed, for_holders) < self.context.min_usd6:
-            return None
-        return Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)
+            return []
+        return [Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)]
 
-    async def _release(self, cluster_id: ClusterId) -> Task | None:
-        """Return the next batch of releases. A prepayment is released at most twice in an interval,
-        so the batches end, and the distribution follows."""
+    async def _releases(self, cluster_id: ClusterId) -> list[Task]:
+        """Return the batches of releases that come before the next distribution.
+
+        The prepayments are chosen once for each distribution. Otherwise the first could be due
+        again before the last is released, and the distribution would never follow.
+        """
         prepaid = await read_prepaid(self.platform, cluster_id)
-        due = prepaid.worth_releasing(self.context.min_usd6, self._interval_seconds // 2)
-        steps = release_steps(self.platform, cluster_id, due)
+        worthwhile = prepaid.worth_releasing(self.context.min_usd6, self._interval_seconds // 2)
+        chosen = self._to_release.setdefault(cluster_id, worthwhile)
+        unchanged = set(prepaid.due)
+        left = [prepayment for prepayment in chosen if prepayment in unchanged]
+        steps = release_steps(self.platform, cluster_id, left)
         if not steps or await self.context.simulate(steps[0]) is None:
-            return None
-        released_usd6 = sum(prepayment.released_usd6 for prepayment in prepaid.prepayments)
-        return Task(f"release-prepaid/{cluster_id}/{released_usd6}", steps[0])
+            return []
+        released_before = sum(prepayment.released_usd6 for prepayment in chosen)
+        prefix = f"release-prepaid/{cluster_id}/{released_before}"
+        return [Task(f"{prefix}/{keccak256(step.data)[:16].hex()}", step) for step in steps]
 
     async def _find_last_time(self, cluster_id: ClusterId) -> int:
         """Find when a cluster's income was last distributed, searching back as far as LOOKBACK."""

@@ -27,9 +27,9 @@ from rackstream.features.offerings.reader.pending_calls import (
     PendingCallReader,
     pending_payee,
 )
-from rackstream.features.offerings.tasks import for_each_offering
+from rackstream.features.offerings.tasks import in_offering
 from rackstream.formatting import SECONDS_A_DAY, utc
-from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
 from rackstream.types import BPS, ClusterId
 
 _log = structlog.get_logger(__name__)
@@ -39,9 +39,9 @@ LATE_SECONDS: Final = PERIOD_SECONDS
 income arrives monthly."""
 
 
-class LoanTasks(TaskFinder):
-    async def due(self) -> list[Task]:
-        return await for_each_offering(self.context, self._find_due)
+class LoanTasks(ClusterTaskFinder):
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        return await in_offering(self.platform, cluster_id, self._find_due)
 
     async def _find_due(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
         tasks = []

@@ -72,6 +72,7 @@ class Kind(StrEnum):
     TRUSTEE_DUE = "Appoint a trustee"
     TERMS_DUE = "Finalize the offering"
     OPENING_DUE = "Open the offering"
+    ALLOTMENT_DUE = "Issue the shares"
     CONSENT_DUE = "Your consent is asked"
     EXECUTION_DUE = "Execute a change"
     DELIVERY_DUE = "Delivery is due"

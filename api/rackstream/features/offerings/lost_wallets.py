@@ -8,6 +8,9 @@ and gets a duty for it.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
+from rackstream.chain.batches import read_each
 from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.platform import Platform
 from rackstream.errors import ContractReverted
@@ -46,3 +49,15 @@ async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> 
     return enforcement.step(
         "freezeBlocked", cluster_id, account, text=text, skip_on="Enforcement_HeldBefore"
     )
+
+
+async def freeze_steps(
+    platform: Platform, cluster_id: int, accounts: Iterable[Address]
+) -> dict[Address, Step]:
+    """Find those of many accounts that have a `freeze_step`."""
+    can_send = await read_each(platform.identity, "canSend", of=accounts, block=NEXT_BLOCK)
+    return {
+        account: step
+        for account in can_send
+        if not can_send[account] and (step := await freeze_step(platform, cluster_id, account))
+    }

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import compress
 from typing import Final
 
+from rackstream.chain.batches import in_batches, read_each
+from rackstream.chain.contracts import At
 from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked
 from rackstream.chain.platform import Platform
@@ -26,7 +28,12 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
 from rackstream.types import Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
-"""The maximum number of investors in one allotment. Each investor costs about 70,000 gas."""
+"""The maximum number of investors in one allotment."""
+
+ALLOTMENT_GAS: Final = 75_000
+"""The gas for each investor in an allotment."""
+
+_ALLOTMENT_FIXED_GAS: Final = 130_000
 
 _PARALLEL_CALLS: Final = 16
 
@@ -192,7 +199,8 @@ async def allot(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     offering = await _known(platform, cluster_id)
     state = await offering.state_of(cluster_id, block=NEXT_BLOCK)
     waiting = await without_shares(offering, cluster_id, await _subscribers(platform, cluster_id))
-    steps = [allotment_step(offering, cluster_id, batch) for batch in in_batches(waiting)]
+    batches = in_batches(list(waiting), MAX_ALLOTMENTS)
+    steps = [allotment_step(offering, cluster_id, batch) for batch in batches]
     if state is OfferingState.ALLOTTING:
         # The last allotment ends this state.
         steps = [replace(step, skip_on="Offering_WrongState") for step in steps]
@@ -200,26 +208,21 @@ async def allot(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 async def without_shares(
-    offering: Offering, cluster_id: int, investors: list[Address]
-) -> list[Address]:
-    """Filter `investors` down to those who have paid and still wait for their shares."""
-
-    async def is_waiting(investor: Address) -> bool:
-        found = await offering.subscription_of(cluster_id, investor)
-        return found.shares > 0 and not found.is_allotted
-
-    return list(compress(investors, await map_concurrently(is_waiting, investors, _PARALLEL_CALLS)))
-
-
-def in_batches(investors: list[Address]) -> list[list[Address]]:
-    """Split the investors into batches that each fit into one allotment transaction."""
-    firsts = range(0, len(investors), MAX_ALLOTMENTS)
-    return [investors[first : first + MAX_ALLOTMENTS] for first in firsts]
+    offering: Offering, cluster_id: int, investors: Sequence[Address], block: At = "latest"
+) -> dict[Address, int]:
+    """Find the investors who have paid and still wait, with their numbers of whole shares."""
+    found = await read_each(offering, "subscriptionOf", cluster_id, of=investors, block=block)
+    return {
+        investor: subscription.shares
+        for investor, subscription in found.items()
+        if subscription.shares and not subscription.isAllotted
+    }
 
 
-def allotment_step(offering: Offering, cluster_id: int, investors: list[Address]) -> Step:
+def allotment_step(offering: Offering, cluster_id: int, investors: Sequence[Address]) -> Step:
     text = f"Issue the shares of cluster {cluster_id} to {counted(len(investors), 'investor')}."
-    return offering.step("allot", cluster_id, investors, text=text)
+    step = offering.step("allot", cluster_id, investors, text=text)
+    return replace(step, gas=_ALLOTMENT_FIXED_GAS + ALLOTMENT_GAS * len(investors))
 
 
 async def evaluate_test(

@@ -1,8 +1,7 @@
-"""The keeper's tasks for offerings.
+"""The keeper's tasks for offerings. `allotments.py` has the task of issuing their shares.
 
 | task | due when |
 |---|---|
-| allot shares | in the seven days after the offering closes; refused investors are retried daily |
 | test the hardware | the test period is over, and a pass would release money |
 | record the delivery | accepted GPUs waited for a new payee, or the shares can be unlocked |
 | pay for the hardware | at least the minimum is due to the supplier |
@@ -22,8 +21,10 @@ from typing import Final
 
 import structlog
 
+from rackstream.chain.batches import read_each
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
@@ -31,7 +32,6 @@ from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ChainError
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.reader.registry import dispute_risk
-from rackstream.features.offerings import plans
 from rackstream.features.offerings.contract import (
     Offering,
     OfferingState,
@@ -40,11 +40,15 @@ from rackstream.features.offerings.contract import (
     offered_by,
 )
 from rackstream.features.offerings.delivery_risks import is_exposed_to_disputes, margin_warning
-from rackstream.features.offerings.lost_wallets import freeze_step, refunds_lost_wallets
+from rackstream.features.offerings.lost_wallets import (
+    freeze_step,
+    freeze_steps,
+    refunds_lost_wallets,
+)
 from rackstream.features.offerings.reader.offerings import OfferingReader, unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
 from rackstream.types import Address, ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)
@@ -55,37 +59,39 @@ only if a test was passed in the last 14 days."""
 
 _PARALLEL_CALLS: Final = 16
 
+_Find = Callable[[ClusterId, Vehicle], Awaitable[list[Task]]]
 
-async def for_each_offering(
-    context: TaskContext, find: Callable[[ClusterId, Vehicle], Awaitable[list[Task]]]
-) -> list[Task]:
-    """Call `find` for each offered cluster that the registrar has opened, and collect the tasks."""
-    platform = context.platform
+
+async def for_each_offering(context: TaskContext, find: _Find) -> list[Task]:
+    """Collect the tasks of `in_offering` from all clusters."""
     tasks = []
-    if platform.find(Offering) is None:
-        return []
     for cluster_id in await context.clusters():
-        try:
-            if (vehicle := await offered_by(platform, cluster_id)) is None:
-                continue
-            if (await platform.registry.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
-                # The registrar has not compared the Vehicle's code with the release's yet.
-                continue
-            tasks += await find(cluster_id, vehicle)
-        except ChainError as error:
-            # One sponsor's broken Vehicle must not stop the other clusters' income.
-            _log.warning("offering not read", cluster=cluster_id, reason=error.message)
+        tasks += await in_offering(context.platform, cluster_id, find)
     return tasks
 
 
-class OfferingTasks(TaskFinder):
-    """Allots shares, tests and pays for hardware, and refunds investors."""
+async def in_offering(platform: Platform, cluster_id: ClusterId, find: _Find) -> list[Task]:
+    """Call `find` if the cluster has an offering that the registrar has opened."""
+    try:
+        if (vehicle := await offered_by(platform, cluster_id)) is None:
+            return []
+        if (await platform.registry.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
+            # The registrar has not compared the Vehicle's code with the release's yet.
+            return []
+        return await find(cluster_id, vehicle)
+    except ChainError as error:
+        # One sponsor's broken Vehicle must not stop the other clusters' income.
+        _log.warning("offering not read", cluster=cluster_id, reason=error.message)
+        return []
+
+
+class OfferingTasks(ClusterTaskFinder):
+    """Tests and pays for hardware, and refunds investors."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
         self._reader = OfferingReader(self.platform)
         self._pending = PendingCallReader(self.platform)
-        self._waiting: dict[ClusterId, list[Address]] = {}
 
     @property
     def _offering(self) -> Offering:
@@ -94,46 +100,37 @@ class OfferingTasks(TaskFinder):
     async def search(self, block: Block) -> list[Task]:
         if self._reader.contract is None:
             return []
-        waiting: dict[ClusterId, list[Address]] = {}
         refunds: list[Task] = []
         for cluster_id in await self.context.clusters():
             state = await self._offering.state_of(cluster_id, block=block.number)
             totals = await self._offering.totals_of(cluster_id, block=block.number)
-            if state is OfferingState.ALLOTTING:
-                investors = await self._reader.subscribers(cluster_id, block.number)
-                waiting[cluster_id] = await plans.without_shares(
-                    self._offering, cluster_id, investors
-                )
-            elif totals.escrow_usd6 >= self.context.min_usd6 and _can_refund(state, totals):
+            if totals.escrow_usd6 >= self.context.min_usd6 and _can_refund(state, totals):
                 refunds += await self._refunds(cluster_id, block.number)
-        self._waiting = waiting
         return refunds
 
-    async def due(self) -> list[Task]:
-        return await for_each_offering(self.context, self._find_due) + await super().due()
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        return await in_offering(self.platform, cluster_id, self._find_due)
 
     async def _refunds(self, cluster_id: ClusterId, block: int) -> list[Task]:
         offering = self._offering
-
-        async def refund(investor: Address) -> Task | None:
-            amount = await offering.refundable_usd6(cluster_id, investor, block=block)
-            if amount < self.context.min_usd6:
-                return None
-            if await freeze_step(self.platform, cluster_id, investor):
-                return None
-            found = await offering.subscription_of(cluster_id, investor, block=block)
-            step = offering.step("refund", cluster_id, investor, text=f"Refund {investor}.")
-            return _task(f"refund/{cluster_id}/{investor}/{found.refunded_usd6}", step)
-
         investors = await self._reader.subscribers(cluster_id, block)
-        return [task for task in await map_concurrently(refund, investors, _PARALLEL_CALLS) if task]
+        amounts = await read_each(offering, "refundableUsd6", cluster_id, of=investors, block=block)
+        owed = [investor for investor in investors if amounts[investor] >= self.context.min_usd6]
+        lost = await freeze_steps(self.platform, cluster_id, owed)
+        found = await read_each(offering, "subscriptionOf", cluster_id, of=owed, block=block)
+        return [
+            _task(
+                f"refund/{cluster_id}/{investor}/{subscription.refundedUsd6}",
+                offering.step("refund", cluster_id, investor, text=f"Refund {investor}."),
+            )
+            for investor, subscription in found.items()
+            if investor not in lost
+        ]
 
     async def _find_due(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
         block = await self.platform.client.block()
         state = await self._offering.state_of(cluster_id)
         totals = await self._offering.totals_of(cluster_id)
-        is_allotting = state is OfferingState.ALLOTTING
-        allotments = await self._allotments(cluster_id, block.time) if is_allotting else []
         payments = await self._payment(cluster_id, totals, block.time)
         tests = []
         if await self._is_test_wanted(state, totals, vehicle, block.time):
@@ -142,9 +139,9 @@ class OfferingTasks(TaskFinder):
             # The Vehicle itself withholds the payment, so test now: a later test may end too late.
             is_held = await governance_of(vehicle) and await vehicle.read("isPayeeChanging")
             if not is_held:
-                return allotments
+                return []
             payments = []
-        return allotments + payments + tests + await self._delivery(vehicle, state, totals)
+        return payments + tests + await self._delivery(vehicle, state, totals)
 
     async def _delivery(
         self, vehicle: Vehicle, state: OfferingState, totals: OfferingTotals
@@ -152,22 +149,7 @@ class OfferingTasks(TaskFinder):
         step = vehicle.step("recordDelivery", text="Record the delivery of the hardware.")
         if await self.context.simulate(step) is None:
             return []
-        return [_task(f"record-delivery/{vehicle.address}/{state:d}/{totals.accepted_gpus}", step)]
-
-    async def _allotments(self, cluster_id: ClusterId, now: int) -> list[Task]:
-        """Return tasks that allot shares. Investors who were refused before are retried."""
-        # Another keeper may have made the allotment since the search.
-        waiting = await plans.without_shares(
-            self._offering, cluster_id, self._waiting.get(cluster_id, [])
-        )
-        self._waiting[cluster_id] = waiting
-        tasks = []
-        for investors in plans.in_batches(waiting):
-            digest = keccak256("/".join(investors).encode()).hex()
-            step = plans.allotment_step(self._offering, cluster_id, investors)
-            if await self.context.simulate(step) is not None:
-                tasks.append(_task(f"allot/{cluster_id}/{now // SECONDS_A_DAY}/{digest}", step))
-        return tasks
+        return [Task(f"record-delivery/{vehicle.address}/{state:d}/{totals.accepted_gpus}", step)]
 
     async def _payment(self, cluster_id: ClusterId, totals: OfferingTotals, now: int) -> list[Task]:
         if await self._offering.releasable_usd6(cluster_id) < self.context.min_usd6:
@@ -197,7 +179,7 @@ class OfferingTasks(TaskFinder):
         passed = await self.context.simulate(step)
         # A failure restarts the test, so wait: a test that has just ended may still pass.
         if passed or (passed == 0 and now >= epoch_end(last) + SECONDS_A_DAY):
-            return [_task(f"accept/{vehicle.address}/{last}", step)]
+            return [Task(f"accept/{vehicle.address}/{last}", step)]
         return []
 
 

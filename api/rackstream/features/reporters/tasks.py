@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskFinder
+from rackstream.kit.tasks import REPORTERS_SECONDS, ClusterTaskFinder, Task
 from rackstream.service.finalizing import next_finalization
+from rackstream.types import ClusterId
 
 
-class FinalizeTasks(TaskFinder):
-    async def due(self) -> list[Task]:
-        oracle = self.platform.oracle
-        tasks = []
-        for cluster_id in await self.context.clusters():
-            if due := await next_finalization(self.platform, cluster_id):
-                function, step = due
-                epoch = await oracle.resolved_epoch(cluster_id)
-                tasks.append(Task(f"{function}/{cluster_id}/{epoch}", step, REPORTERS_SECONDS))
-        return tasks
+class FinalizeTasks(ClusterTaskFinder):
+    async def due_in(self, cluster_id: ClusterId) -> list[Task]:
+        due = await next_finalization(self.platform, cluster_id)
+        if due is None:
+            return []
+        function, step = due
+        epoch = await self.platform.oracle.resolved_epoch(cluster_id)
+        return [Task(f"{function}/{cluster_id}/{epoch}", step, REPORTERS_SECONDS)]

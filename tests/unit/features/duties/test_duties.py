@@ -61,7 +61,8 @@ def test_duties__from_registration_to_going_live__pass_from_office_to_office(
     life.system.registry.openFunding(2, sender=registrar)
     raised.subscribe(holder, 1_500)
     raised.close()
-    raised.allot([holder])
+    assert waiting() == [["allotment-due"], [], ["allotment-due"], []]
+    fulfil(trustee, "allotment-due", 2)
     fulfil(newcomer, "payment-due", 2)
     assert waiting() == [["delivery-due"], [], ["gpus-due"], ["delivery-due"]]
     vehicle.scheduleSpec(current_epoch() + 3, default_spec(), sender=trustee)

@@ -153,7 +153,7 @@ def test_distribute__during_a_pause__leaves_the_release_out(
     assert keep(HOURLY)[0] == []
 
 
-def test_keeper__many_prepayments__releases_the_largest_first_then_distributes(
+def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
     system, keep, customer, monkeypatch
 ):
     monkeypatch.setattr(wrapper, "BATCH", 2)
@@ -169,8 +169,7 @@ def test_keeper__many_prepayments__releases_the_largest_first_then_distributes(
     def released():
         return [bool(held.releasedUsd6) for held in contract.prepayments(1, 0, 9)]
 
-    assert (keep(HOURLY)[0], released()) == (["release-prepaid"], [False, False, True, True])
-    assert [keep(HOURLY)[0] for _ in range(3)] == [["release-prepaid"], ["distribute"], []]
+    assert [keep(HOURLY)[0] for _ in range(3)] == [["release-prepaid"] * 2, ["distribute"], []]
     assert released() == [False, True, True, True]
 
 

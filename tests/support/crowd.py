@@ -1,0 +1,33 @@
+"""Many holders without keys, and a count of the requests that they cause."""
+
+from collections import Counter
+from contextlib import contextmanager
+from unittest.mock import patch
+
+from rackstream.chain.node import Node
+from rackstream.domain.signing.codec import to_address
+from rackstream.domain.signing.hashing import keccak256
+
+
+def crowd_of(count):
+    return [to_address(keccak256(f"crowd {number}".encode())[:20]) for number in range(count)]
+
+
+def write_list(path, wallets):
+    """Write a list for `investor admit` and `share issue`. The holders get 1 to 7 shares."""
+    rows = (f"{wallet},c-{n},528,retail,{1 + n % 7}\n" for n, wallet in enumerate(wallets))
+    path.write_text("wallet,reference,country,class,shares\n" + "".join(rows))
+    return path
+
+
+@contextmanager
+def counting_requests():
+    counts = Counter()
+    request = Node.request
+
+    def counted(node, method, *arguments, **options):
+        counts[method] += 1
+        return request(node, method, *arguments, **options)
+
+    with patch.object(Node, "request", counted):
+        yield counts

@@ -1,0 +1,60 @@
+"""Which tasks the budget allows, and the warning about a deadline."""
+
+from dataclasses import replace
+
+import pytest
+
+from rackstream.chain.plan import Step
+from rackstream.keeper.budget import Budget, Capacity
+from rackstream.kit.tasks import Deadline, Task
+
+DAY = 86_400
+GWEI = 10**9
+STEP = Step(None, b"", "", gas=10)
+ALLOTMENT = Task("allot", STEP, deadline=Deadline(7 * DAY - 1, "the first", "allot 1"))
+TASKS = ALLOTMENT, Task("distribute", STEP), Task("refund", STEP, can_wait=True)
+UNUSED = Budget(limit_wei=100 * GWEI, spent_wei=0, distributions_wei=0, has_reserve=True)
+CAPACITY = Capacity(
+    budget=UNUSED, balance_wei=10**18, gas_price=GWEI, max_gas_price=GWEI, starts_at=0
+)
+
+
+@pytest.mark.parametrize(
+    ("others", "distributions", "allowed"),
+    [
+        (49, 0, ["allot", "distribute", "refund"]),
+        (50, 0, ["distribute"]),
+        (29, 70, ["allot", "distribute"]),
+        (30, 70, []),
+    ],
+)
+def test_allows__fees_so_far__half_stays_for_distributions(others, distributions, allowed):
+    spent = (others + distributions) * GWEI
+    budget = replace(UNUSED, spent_wei=spent, distributions_wei=distributions * GWEI)
+
+    assert [task.purpose for task in TASKS if budget.allows(task)] == allowed
+
+
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        ({"starts_at": DAY}, "set RACKSTREAM_KEEPER_DAY_GWEI to 700."),
+        ({"balance_wei": 349 * GWEI}, "Its account has only"),
+        ({"max_gas_price": GWEI - 1}, "MAX_FEE_GWEI"),
+        ({"starts_at": 7 * DAY - 60, "gas_price": 1}, "Too little time"),
+    ],
+)
+def test_warnings__one_limit_is_too_low__name_it(change, cause):
+    assert not list(CAPACITY.warnings([ALLOTMENT] * 35))
+
+    (warning,) = replace(CAPACITY, **change).warnings([ALLOTMENT] * 35)
+
+    assert cause in warning
+
+
+def test_warnings__two_offerings_fit_only_alone__name_the_later():
+    earlier = replace(ALLOTMENT, deadline=Deadline(6 * DAY, "the second", "allot 2"))
+
+    (warning,) = CAPACITY.warnings([ALLOTMENT, earlier] * 20)
+
+    assert warning.endswith("`allot 1`")

@@ -1,0 +1,155 @@
+"""Whole rounds of a keeper that has the default settings of a public chain."""
+
+import re
+
+import pytest
+from ape import chain
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.clock import ChainClock
+from rackstream.chain.contracts import prepayments
+from rackstream.chain.views import Fees
+from rackstream.domain.signing.signatures import Signer
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.keeper import keeper as keeping
+from rackstream.service.transactions.sender import Sender
+from rackstream.settings import KeeperSettings
+from tests.support.crowd import counting_requests, crowd_of
+from tests.support.owners import days_later, deployment, life  # noqa: F401
+from tests.support.raising import DAY, HARD_CAP, PRICE, offer_shares
+from tests.support.recorded import record, records  # noqa: F401
+from tests.support.scenario import SHARE, USD, travel_to
+
+# ruff: noqa: F811
+
+SETTINGS = KeeperSettings.model_construct(chain_id=8453, rpc_urls=())
+
+
+@pytest.fixture
+async def service(deployment, keeper, url, monkeypatch):
+    """All its waiting follows the chain's clock."""
+    node = str(chain.provider.http_uri)
+    clock = ChainClock(node, deployment.chain_id, cache_seconds=0)
+    monkeypatch.setattr(keeping, "monotonic", clock.now)
+    monkeypatch.setattr(SETTINGS, "rpc_urls", (node,))
+    signer = Signer.from_hex(str(keeper.private_key))
+    service = keeping.Keeper(SETTINGS, signer, deployment, url, clock)
+    await service._start()
+    yield service
+    await service._http.aclose()
+    await service._runtime.close()
+    clock.close()
+
+
+async def poll(service, times):
+    for _ in range(times):
+        await service.work()
+        travel_to(chain.pending_timestamp + int(SETTINGS.poll_seconds))
+
+
+@pytest.fixture
+def earning(life, holder, customer):
+    """Creates a live cluster with $1,000 to distribute."""
+
+    def create():
+        cluster_id, _ = life.live_cluster([holder], [1_000 * SHARE])
+        life.give_usd(customer, 1_000 * USD)
+        life.system.stablecoin.approve(life.system.waterfall, 1_000 * USD, sender=customer)
+        life.system.waterfall.receiveIncome(cluster_id, 1_000 * USD, 1, bytes(32), sender=customer)
+        return cluster_id
+
+    return create
+
+
+@pytest.fixture
+def sold_out(life, issuer, newcomer, transfer_agent, customer, monkeypatch):
+    """At 60 gwei, ten investors are too many for the budget, as a thousand are at 1 gwei."""
+
+    async def fees(_):
+        return Fees(62 * 10**9, 60 * 10**9)
+
+    monkeypatch.setattr(ChainClient, "fees", fees)
+    raised = offer_shares(life, issuer, newcomer, transfer_agent)
+    life.give_usd(customer, HARD_CAP * PRICE)
+    life.system.stablecoin.approve(raised.offering, HARD_CAP * PRICE, sender=customer)
+    for wallet in crowd_of(10):
+        life.attest(wallet)
+        raised.offering.subscribe(1, wallet, HARD_CAP // 10, sender=customer)
+    raised.close()
+    return raised
+
+
+async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budget_that_can(
+    service, sold_out, earning, life, monkeypatch
+):
+    cluster_id = earning()
+    await keeping.poll_each(service._finders)
+
+    await poll(service, 1)
+
+    (warning,) = service.warnings
+    assert "`rackstream offering allot 1`" in warning
+    assert b"rackstream_keeper_deadlines_at_risk 1.0" in service.metrics.text()
+    needed = int(re.search(r"DAY_GWEI to (\d+)", warning)[1])
+    monkeypatch.setattr(SETTINGS, "day_gwei", needed)
+    await poll(service, 2)
+    assert sold_out.offering.stateOf(1) == OfferingState.SOLD
+    assert life.system.waterfall.state(cluster_id).undistributed == 0
+    assert service.warnings == ()
+
+
+async def test_work__three_times_the_clusters__at_most_three_times_the_requests(
+    service, earning, life
+):
+    async def requests_for(cluster_ids):
+        days_later(1)
+        with counting_requests() as counts:
+            await poll(service, 2)
+        assert not any(life.system.waterfall.state(each).undistributed for each in cluster_ids)
+        return counts["eth_call"]
+
+    few = await requests_for([earning() for _ in range(2)])
+    many = await requests_for([earning() for _ in range(4)])
+
+    assert many <= 3 * few
+
+
+async def test_work__somebody_distributes_during_the_round__does_not_repeat_it(
+    service, earning, life, customer, monkeypatch
+):
+    earning()
+    second = earning()
+    days_later(1)
+    advance = Sender.advance
+
+    async def overtaken(sender, call):
+        life.system.waterfall.distribute(second, sender=customer)
+        await advance(sender, call)
+
+    monkeypatch.setattr(Sender, "advance", overtaken)
+
+    await poll(service, 2)
+
+    assert life.system.waterfall.state(1).undistributed == 0
+    sent = [tx.purpose.split("/")[:2] for tx in await service._sender.store.since(0)]
+    assert sent == [["distribute", "1"]]
+
+
+async def test_work__releases_take_longer_than_the_interval__still_distributes(
+    service, earning, life, customer, monkeypatch
+):
+    monkeypatch.setattr(prepayments, "BATCH", 1)
+    earning()
+    contract = life.system.prepayments
+    life.give_usd(customer, 10**6 * USD)
+    life.system.stablecoin.approve(contract, 10**6 * USD, sender=customer)
+    period = chain.pending_timestamp, chain.pending_timestamp + 30 * DAY
+    for number in range(3):
+        contract.deposit(1, 100_000 * USD, *period, customer, number.to_bytes(32), sender=customer)
+
+    for _ in range(8):
+        travel_to(chain.pending_timestamp + 3_601)
+        await service.work()
+
+    sent = [tx.purpose.partition("/")[0] for tx in await service._sender.store.since(0)]
+    assert sent[:8] == (["release-prepaid"] * 3 + ["distribute"]) * 2
