@@ -32,7 +32,7 @@ FEATURES = (
     "payments", "sales", "offerings",
     "loans", "votes", "leases", "auctions", "notices", "duties", "trades", "outlooks", "history",
     "parties", "share_loans",
-    "portfolios", "power", "shortcuts",
+    "portfolios", "holders", "power", "shortcuts",
 )  # fmt: skip
 """A feature imports only those before it."""
 
@@ -85,7 +85,7 @@ MAY_IMPORT = {
     "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
     "client": {"chain", "keys", *DOMAIN},
     "mcp": {"client", *DOMAIN},
-    "statement": {"features", "chain", *DOMAIN},
+    "statement": {"features", "kit", "chain", *DOMAIN},
     "ngram": {"service", "recordings", *DOMAIN},
     "oracle": {"service", "audit", "archive", "store", "chain", "keys", *DOMAIN},
     "gateway": {"fleet", "service", "audit", "store", "chain", *DOMAIN},

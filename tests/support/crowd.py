@@ -1,10 +1,14 @@
 """Many holders without keys, and a count of the requests that they cause."""
 
+import itertools
 from collections import Counter
 from contextlib import contextmanager
 from unittest.mock import patch
 
+import click
+
 from rackstream.chain.node import Node
+from rackstream.chain.signer import AccountSigner
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.hashing import keccak256
 
@@ -31,3 +35,19 @@ def counting_requests():
 
     with patch.object(Node, "request", counted):
         yield counts
+
+
+@contextmanager
+def killed_after(count):
+    """A command dies as soon as it has handed this many transactions to the node."""
+    submit = AccountSigner.submit
+    numbers = itertools.count(1)
+
+    async def dying(*arguments):
+        submission = await submit(*arguments)
+        if next(numbers) == count:
+            raise click.Abort
+        return submission
+
+    with patch.object(AccountSigner, "submit", dying):
+        yield

@@ -20,6 +20,7 @@ from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Conflict, NotAuthorised, NotFound
 from rackstream.features.share_loans.plans.context import ShareLoanContext
+from rackstream.features.shares.admissions import read_standings
 from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.store.investors.applications import Application, ApplicationStore
@@ -159,22 +160,19 @@ class Decisions:
             raise Conflict(
                 f"this wallet belongs to investor {to_hex(known.investor_id)} permanently"
             )
-        wallets = await identity.wallets_of(investor_id, block=block.number)
-        attested = [await identity.attestation_of(wallet, block=block.number) for wallet in wallets]
-        revoked_at = await identity.read("investorRevokedAt", investor_id, block=block.number)
-        # A revocation sets `expires_at` to 0.
-        is_revoked = bool(revoked_at or wallets) and not any(
-            entry and entry.expires_at for entry in attested
-        )
-        if (is_revoked or (known and not known.expires_at)) and not approval.reinstate:
+        standings = await read_standings(self._platform, {application.wallet: investor_id}, block)
+        standing = standings[application.wallet]
+        if standing.is_revoked and not approval.reinstate:
             raise Conflict("this investor or wallet was revoked: admit it again with --reinstate")
-        others = wallets or await self._store.find(investor_id=investor_id, state="approved")
+        others = standing.wallets or await self._store.find(
+            investor_id=investor_id, state="approved"
+        )
         if others and not known and not approval.add_wallet:
             raise Conflict(
                 "this investor has another wallet, whose shares a recovery can move to this one."
                 " If you have checked that both have the same owner, approve with --add-wallet"
             )
-        issued_at = max(block.time, revoked_at + 1, known.issued_at + 1 if known else 0)
+        issued_at = standing.next_issued_at
         return replace(
             application,
             state="approved",

@@ -259,7 +259,7 @@ async def read_each(
 ) -> dict[_Key, Any]:
     """Call a view function in batches, with each of `of` as its last argument."""
     keys = list(dict.fromkeys(of))
-    reads = [(contract, function, *leading, key) for key in keys]
+    reads: list[Any] = [(contract, function, *leading, key) for key in keys]
     return dict(zip(keys, await read_together(contract.client, reads, block), strict=True))
 
 

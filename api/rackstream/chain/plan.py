@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field, replace
 from functools import wraps
+from itertools import accumulate
 from typing import Any, Final, Literal, ParamSpec
 
 from rackstream.errors import Conflict
@@ -21,6 +22,9 @@ old that an attestation or a lock-up which has since expired still looks valid i
 SENDING_SECONDS: Final = 120
 """The time that a user may take to review and sign a plan, plus the time to mine it. A planner that
 picks a start hour must pick one that is still valid this much later."""
+
+BATCH_GAS: Final = 12_000_000
+"""The most `Step.gas` in one transaction. With a margin, it stays below the cap of EIP-7825."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +55,14 @@ class Step:
     def approved_amount(self) -> int:
         """The allowance that an approval sets: the last word of `approve(spender, amount)`."""
         return int.from_bytes(self.data[-32:])
+
+
+def first_batch(steps: Sequence[Step]) -> Sequence[Step]:
+    """Return as many of the first steps as fit into one transaction, but at least one."""
+    for count, gas in enumerate(accumulate(step.gas for step in steps)):
+        if count and gas > BATCH_GAS:
+            return steps[:count]
+    return steps
 
 
 Party = Literal["holders", "lenders"]

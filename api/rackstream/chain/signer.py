@@ -189,12 +189,13 @@ class AccountSigner:
             raise NonceUsed(
                 f"{self.address} has sent another transaction meanwhile: run this again"
             )
+        estimate = await client.estimate(self._call(step))
         return Transaction(
             chain_id=client.chain_id,
             nonce=nonce,
             to=step.to,
             data=step.data,
-            gas_limit=gas_limit_of(step.data, await client.estimate(self._call(step))),
+            gas_limit=max(gas_limit_of(step.data, estimate), step.gas),
             fees=fees,
             value=step.wei,
         )
@@ -514,8 +515,9 @@ def _split_concurrent(steps: Sequence[Step]) -> tuple[Sequence[Step], Sequence[S
 
 
 def _is_concurrent(step: Step) -> bool:
-    """Whether later steps can be sent before this one is mined. An approval must be mined first."""
-    return step.nonce is not None and not step.is_approval
+    """Whether later steps can be sent before this one is mined. An approval must be mined first.
+    So must a batch of a long list, so that a killed run leaves at most one of them pending."""
+    return step.nonce is not None and not step.is_approval and not step.gas
 
 
 async def _send_together(

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from rackstream.chain.abi import decode_revert
-from rackstream.chain.plan import NEXT_BLOCK, Step
+from rackstream.chain.plan import NEXT_BLOCK, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ChainUnavailable, ContractReverted, NodeRefused
@@ -17,9 +17,10 @@ async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -
     """Raise ContractReverted if `sender` could not send these steps in the next block.
 
     A step that would be skipped is no failure. Checking stops before the first step that deploys a
-    contract. If the node lacks `eth_simulateV1`, only the first step is checked.
+    contract, or that would not fit into a transaction with the others. If the node lacks
+    `eth_simulateV1`, only the first step is checked.
     """
-    calls = list(takewhile(lambda step: step.to is not None, steps))
+    calls = list(takewhile(lambda step: step.to is not None, first_batch(steps)))
     if not calls:
         return
     first = calls[0]

@@ -32,6 +32,9 @@ _FIELDS: Final = (
     "accessList",
 )
 
+MAX_GAS: Final = 2**24
+"""The highest gas limit that a transaction may have (EIP-7825)."""
+
 _DISTRIBUTION_GAS: Final = 200_000
 """Gas added to a call that distributes income. Its estimate may have seen nothing to distribute. If
 income arrives or the hour ends before the call is mined, its gas can more than double."""
@@ -108,7 +111,7 @@ def gas_limit_of(data: bytes, estimate: int) -> int:
     if released := contract_abi("Prepayments").functions["release"].decode_arguments(data):
         _, numbers = released
         gas_limit += _RELEASE_GAS * len(numbers)
-    return gas_limit
+    return min(gas_limit, MAX_GAS) if estimate <= MAX_GAS else gas_limit
 
 
 def distributes_income(data: bytes) -> bool:

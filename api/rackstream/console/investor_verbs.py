@@ -191,6 +191,12 @@ class InvestorConsole(VerbConsole):
     def distribute(self, cluster_id: ClusterName, who: object = None) -> Order:
         return self._signing(who).distribute(cluster_id)
 
+    holders = reading_verb("holders('MINE')")
+
+    @declare_verb("pay_holders('MINE')")
+    def pay_holders(self, cluster_id: ClusterName, who: object = None, **options: Any) -> Order:
+        return self._signing(who).pay_holders(cluster_id, **options)
+
     @declare_verb("report_hour('MINE', uptime=1, utilisation=0.75)")
     def report_hour(self, cluster_id: ClusterName, **figures: Any) -> None:
         start = self._reading().report_hour(cluster_id, **figures)

@@ -33,7 +33,7 @@ from rackstream.errors import Conflict, PeerUnavailable
 from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS
 from rackstream.features.clusters.reader.registry import find_vehicle
-from rackstream.features.shares.plans import issue
+from rackstream.features.shares.issuing import issue
 from rackstream.formatting import shares, utc
 from rackstream.hosting import gas, own_platform, parties, prices, successors
 from rackstream.hosting.config import Config

@@ -11,10 +11,12 @@ from rackstream.chain.views import IncomeKind
 from rackstream.config_files import check_keys
 from rackstream.errors import Duplicated, InvalidInput, Malformed, Oversized
 from rackstream.features.clusters.cluster_file import KEYS
+from rackstream.features.holders import commands as holder_commands
 from rackstream.features.income import commands as income
 from rackstream.features.income.plans.waterfall import payment_terms, plan_payment
 from rackstream.features.income.purpose import Purpose
 from rackstream.features.platform.plans import mint
+from rackstream.features.shares.wallet_lists import MAX_ROWS
 from rackstream.features.shortcuts.accounts import find_minter
 from rackstream.formatting import price
 from rackstream.kit.cli.nouns import Verb
@@ -22,7 +24,7 @@ from rackstream.kit.cli.run import Run
 from rackstream.library import values
 from rackstream.library.creation import direct, financed
 from rackstream.library.creation.deal_input import deal_terms, forecast_section
-from rackstream.library.creation.draft import MAX_HOLDERS, MAX_NUMBERED_GPUS, ClusterDraft
+from rackstream.library.creation.draft import MAX_NUMBERED_GPUS, ClusterDraft
 from rackstream.library.orders import Order
 from rackstream.library.runner import Runner
 from rackstream.library.values import (
@@ -166,6 +168,19 @@ class OperatingVerbs:
         """
         return self._runner.order(income.distribute, self._runner.caught_up(cluster_id))
 
+    @keywords(minimum="min_dollars")
+    def pay_holders(self, cluster_id: ClusterName, *, min_dollars: Amount = 1) -> Order:
+        """Send all holders their unclaimed income and sale proceeds. You pay only the gas.
+
+        It skips amounts below `min_dollars`, and wallets that are unsafe to pay. The outcome's
+        `details` list the `payments` and the `skipped` wallets. The call is safe to repeat.
+        """
+        return self._runner.order(
+            holder_commands.pay_holders,
+            self._runner.cluster_id(cluster_id),
+            min_usd6=values.dollars("min_dollars", min_dollars),
+        )
+
 
 async def _mint_and_pay(
     run: Run, cluster_id: int, usd6: int, kind: str, reference: bytes, purpose: Purpose
@@ -236,8 +251,8 @@ def _gpus(gpus: object) -> int | list[str] | None:
 
 def _allocations(holders: object) -> dict[Address, int]:
     entries = _entries("holders", holders, "{'TEST::1': 600, 'TEST::2': 400}, in shares")
-    if len(entries) > MAX_HOLDERS:
-        raise Oversized("holders", len(entries), MAX_HOLDERS)
+    if len(entries) > MAX_ROWS:
+        raise Oversized("holders", len(entries), MAX_ROWS)
     allocations: dict[Address, int] = {}
     for holder, amount in entries:
         wallet = values.address("holder", holder)

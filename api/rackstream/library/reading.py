@@ -8,6 +8,8 @@ from typing import Concatenate, ParamSpec
 
 from rackstream.features.auctions import commands as auctions
 from rackstream.features.history.commands import show_history
+from rackstream.features.holders.commands import list_holders, record_time
+from rackstream.features.holders.schemas import ListedHolder
 from rackstream.features.income import commands as income
 from rackstream.features.leases import commands as leases
 from rackstream.features.loans.commands import loans
@@ -33,6 +35,7 @@ from rackstream.library.values import (
     ClusterName,
     Count,
     File,
+    Time,
     each,
     keywords,
     optional,
@@ -70,6 +73,18 @@ class ReadingVerbs:
         """
         only = optional(values.address, "owner", owner)
         return results.Returns.read(self._read(show_returns, cluster_id, owner=only))
+
+    @keywords()
+    def holders(self, cluster_id: ClusterName, at: Time | None = None) -> Rows[ListedHolder]:
+        """List a cluster's holders, the largest first, with their admissions and unclaimed money.
+
+        With `at`, list only the shares at that time in UTC. A date means the end of that day.
+        """
+        second = optional(values.time, "at", at)
+        if second is not None:
+            second = record_time(at, second)
+        printout = self._read(list_holders, cluster_id, at=second, path=None)
+        return Rows(ListedHolder, printout.rows("holders"))
 
     @keywords()
     def parties(self, cluster_id: ClusterName) -> Rows[results.Party]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Final
 
@@ -152,6 +152,7 @@ def parse_amounts(
     *,
     max_amount: int | None = None,
     is_rounded_to_nearest: bool = False,
+    on_error: Callable[[int, Malformed], None] | None = None,
 ) -> list[int]:
     """Parse a column's cells, given as (row number, text), into millionths.
 
@@ -162,6 +163,7 @@ def parse_amounts(
     Args:
         max_amount: The largest plausible amount. If it is 1000, `8,512` can only mean 8.512.
         is_rounded_to_nearest: If true, round an amount to six decimals instead of refusing it.
+        on_error: If given, it gets the row and the error of each invalid cell, which counts as 0.
 
     Raises:
         Malformed: A cell is invalid or ambiguous. The message names its row.
@@ -170,8 +172,8 @@ def parse_amounts(
     cells = [(row, plain_text(text)) for row, text in cells]
     mark = layout.decimal_mark or _mark_of(cells, column, separator, max_amount)
     remedy = layout.remedy("decimal=point", "decimal=comma")
-    amounts = []
-    for row, typed in cells:
+
+    def parse(row: int, typed: str) -> int:
         field = f"{column} in row {row}"
         if is_rounded(typed):
             raise Malformed(field, typed, "all digits: a spreadsheet has rounded the number")
@@ -182,7 +184,7 @@ def parse_amounts(
         if _LONG_FRACTION.fullmatch(text):
             text = _shortened(Decimal(text), is_rounded_to_nearest)
         try:
-            amounts.append(parse_millionths(text, field))
+            return parse_millionths(text, field)
         except Malformed as error:
             expected = str(error.limit)
             if mark == "," and "six decimals" not in expected:
@@ -190,6 +192,16 @@ def parse_amounts(
             elif "," in typed and layout.decimal_mark is None:
                 expected += f"; {remedy}"
             raise Malformed(field, typed, expected) from None
+
+    amounts = []
+    for row, typed in cells:
+        try:
+            amounts.append(parse(row, typed))
+        except Malformed as error:
+            if on_error is None:
+                raise
+            on_error(row, error)
+            amounts.append(0)
     return amounts
 
 

@@ -188,7 +188,7 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(node
     assert abs(first + to_payee - second) < 10
     assert again.endswith("has no income to claim\n")
     assert released.startswith("100 shares of 0x")
-    assert why == "The receiver is not attested to as an investor, or no longer.\n"
+    assert why == "The receiver is not admitted.\n"
     assert re.match(r"all shares and income of 0x\w+ are frozen until 2", frozen)
     assert re.match(
         r"order 1, cluster 1: everything from 0x\w+ to 0x\w+; needs the trustee", proposed
@@ -268,7 +268,7 @@ def test_scripts__sponsors_incidents__are_handled(node, tmp_path):
     assert paused.count("paused until 20") == 2
     assert opened.count(": open\n") == 2
     assert len(re.findall(r"^0x\w{40}$", revoked, re.MULTILINE)) == 2
-    assert why == "The receiver is not attested to as an investor, or no longer.\n"
+    assert why == "The receiver is not admitted.\n"
     assert re.match(r"holders would get \$900\.0+\n.* up to \$16\.06 a day", planned)
     before, after = (Decimal(text.rpartition("$")[2]) for text in (held, paid))
     assert before - after == 50

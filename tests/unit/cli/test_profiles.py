@@ -79,7 +79,7 @@ def test_refusal__not_admitted__names_the_profiles_page(record):
     node, page = chain.provider.http_uri, "https://invest.example/ready"
     run(f"profile add mine --rpc-url {node} --deployments {record.directory} --apply-url {page}")
 
-    refusal = describe_rule("The receiver is not attested to as an investor, or no longer.")
+    refusal = describe_rule("The receiver is not admitted.")
 
     assert choose_connection(**NOTHING).complete_hints(refusal).endswith(f"Apply at {page}")
 

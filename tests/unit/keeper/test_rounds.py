@@ -22,7 +22,7 @@ from tests.support.scenario import SHARE, USD, travel_to
 
 # ruff: noqa: F811
 
-SETTINGS = KeeperSettings.model_construct(chain_id=8453, rpc_urls=())
+SETTINGS = KeeperSettings.model_construct(chain_id=8453)
 
 
 @pytest.fixture
@@ -31,9 +31,9 @@ async def service(deployment, keeper, url, monkeypatch):
     node = str(chain.provider.http_uri)
     clock = ChainClock(node, deployment.chain_id, cache_seconds=0)
     monkeypatch.setattr(keeping, "monotonic", clock.now)
-    monkeypatch.setattr(SETTINGS, "rpc_urls", (node,))
+    settings = SETTINGS.model_copy(update={"rpc_urls": (node,)})
     signer = Signer.from_hex(str(keeper.private_key))
-    service = keeping.Keeper(SETTINGS, signer, deployment, url, clock)
+    service = keeping.Keeper(settings, signer, deployment, url, clock)
     await service._start()
     yield service
     await service._http.aclose()
@@ -80,7 +80,7 @@ def sold_out(life, issuer, newcomer, transfer_agent, customer, monkeypatch):
 
 
 async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budget_that_can(
-    service, sold_out, earning, life, monkeypatch
+    service, sold_out, earning, life
 ):
     cluster_id = earning()
     await keeping.poll_each(service._finders)
@@ -91,7 +91,7 @@ async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budge
     assert "`rackstream offering allot 1`" in warning
     assert b"rackstream_keeper_deadlines_at_risk 1.0" in service.metrics.text()
     needed = int(re.search(r"DAY_GWEI to (\d+)", warning)[1])
-    monkeypatch.setattr(SETTINGS, "day_gwei", needed)
+    service._settings = SETTINGS.model_copy(update={"day_gwei": needed})
     await poll(service, 2)
     assert sold_out.offering.stateOf(1) == OfferingState.SOLD
     assert life.system.waterfall.state(cluster_id).undistributed == 0

@@ -9,6 +9,7 @@ from rackstream.errors import Conflict, InvalidInput, TransactionRefused
 from rackstream.features.clusters import gpu_models, template
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.local_node import NotLocal
+from tests.support.crowd import crowd_of
 
 ALICE, BOB = WELL_KNOWN_ACCOUNTS[1:3]
 RACK = {"name": "My rack", "symbol": "MINE", "gpus": 8, "model": "H100"}
@@ -46,6 +47,14 @@ def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_onc
         platform.create_cluster(**RACK, holders={BOB: "500.5"})
     with pytest.raises(Conflict, match="already has the symbol"):
         platform.create_cluster(**RACK | {"gpus": 9})
+
+
+def test_create_cluster__more_holders_than_fit_into_a_transaction__issues_to_all(platform):
+    holders = dict.fromkeys(crowd_of(101), 2)
+
+    platform.create_cluster(**RACK, holders=holders).send()
+
+    assert {row.owner: row.units / 10**6 for row in platform.holders("MINE")} == holders
 
 
 def test_create_cluster__by_an_issuer_from_its_file__names_the_registrar(platform, tmp_path):

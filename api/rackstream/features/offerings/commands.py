@@ -186,20 +186,20 @@ async def refund(
     The offering owes the price of shares that were not issued. If the offering failed, or not all
     hardware was delivered, it also owes the money that the supplier did not get.
     """
-    from rackstream.chain.signer import StepsFailed
     from rackstream.features.offerings import plans
+    from rackstream.kit import multicall
 
     if everybody and investor is not None:
         raise click.UsageError("--all and --investor exclude each other")
-    if everybody:
-        plan = await plans.refund_all(run.platform, run.address, cluster_id, pay_lost_wallet)
-    else:
+    if not everybody:
         plan = await plans.refund(run.platform, run.address, cluster_id, investor, pay_lost_wallet)
-    try:
         _say_refunds(run, await run.send(plan))
-    except StepsFailed as failed:
-        _say_refunds(run, failed.sent)
-        raise
+        return
+    plan, calls = await plans.refund_all(run.platform, run.address, cluster_id, pay_lost_wallet)
+    sent = await multicall.send_all(run, plan)
+    refunded = _say_refunds(run, sent)
+    missing = [call for owner, call in calls.items() if owner not in refunded]
+    await multicall.require_done(run, missing, sent)
 
 
 @offering.sends("create", signer="the registrar", deploys=True, check="sources")
@@ -391,7 +391,8 @@ async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int
         run.say(text, returnedUsd6=rest, keptUsd6=kept)
 
 
-def _say_refunds(run: Run, sent: Sent) -> None:
+def _say_refunds(run: Run, sent: Sent) -> set[Address]:
+    """Print the refunds that were paid, and return their investors."""
     refunds = []
     for event in sent.events(run.platform.contract("Offering"), "InvestorRefunded"):
         refunds.append({name: event.fields[name] for name in ("investor", "payee", "amountUsd6")})
@@ -399,3 +400,4 @@ def _say_refunds(run: Run, sent: Sent) -> None:
         run.say(text, refunds=refunds)
     for event in sent.events(run.platform.contract("Enforcement"), "BlockedAccountFrozen"):
         run.warn(f"{event.fields['account']} is lost: its refund waits until it is recovered here.")
+    return {paid["investor"] for paid in refunds}

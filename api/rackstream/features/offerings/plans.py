@@ -12,11 +12,14 @@ from rackstream.chain.contracts import At
 from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked
 from rackstream.chain.platform import Platform
-from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
-from rackstream.features.offerings.lost_wallets import freeze_step, refunds_lost_wallets
+from rackstream.features.offerings.lost_wallets import (
+    freeze_step,
+    freeze_steps,
+    refunds_lost_wallets,
+)
 from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
@@ -25,6 +28,7 @@ from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
+from rackstream.kit.multicall import bundled
 from rackstream.types import Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
@@ -34,8 +38,7 @@ ALLOTMENT_GAS: Final = 75_000
 """The gas for each investor in an allotment."""
 
 _ALLOTMENT_FIXED_GAS: Final = 130_000
-
-_PARALLEL_CALLS: Final = 16
+_REFUND_GAS: Final = 130_000
 
 
 def offering_of(platform: Platform, cluster_id: int) -> Offering:
@@ -164,21 +167,30 @@ async def refund(
 
 async def refund_all(
     platform: Platform, sender: Address, cluster_id: int, pay_lost_wallet: bool = False
-) -> Plan:
-    """Plan all due refunds. If one fails, as for a frozen investor, the others still go ahead. Lost
-    wallets are frozen instead of refunded, unless `pay_lost_wallet` is set."""
+) -> tuple[Plan, dict[Address, Step]]:
+    """Plan all due refunds, and return each investor's call too. If one fails, as for a frozen
+    investor, the others still go ahead. Lost wallets are frozen instead of refunded, unless
+    `pay_lost_wallet` is set."""
     offering = await _known(platform, cluster_id)
-
-    async def step_for(investor: Address) -> Step | None:
-        amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
-        if not amount:
-            return None
-        freeze = None if pay_lost_wallet else await _freeze_first(platform, cluster_id, investor)
-        return freeze or _refund_step(offering, cluster_id, investor, amount)
-
     investors = await _subscribers(platform, cluster_id)
-    steps = await map_concurrently(step_for, investors, _PARALLEL_CALLS)
-    return Plan.of(*steps, is_independent=True, note="nothing sent: nobody is owed money now")
+    found = await read_each(offering, "refundableUsd6", cluster_id, of=investors, block=NEXT_BLOCK)
+    owed = [investor for investor in investors if found[investor]]
+    freezes = {}
+    if refunds_lost_wallets(platform) and not pay_lost_wallet:
+        freezes = await freeze_steps(platform, cluster_id, owed)
+    refunds = {
+        investor: _refund_step(offering, cluster_id, investor, found[investor])
+        for investor in owed
+        if investor not in freezes
+    }
+    total_usd6 = sum(found[investor] for investor in refunds)
+    plan = Plan(
+        [*freezes.values(), *await bundled(platform, list(refunds.values()), "refund")],
+        [f"This refunds {price(total_usd6)} to {counted(len(refunds), 'investor')}."],
+        is_independent=True,
+        note="nothing sent: nobody is owed money now",
+    )
+    return plan, freezes | refunds
 
 
 async def cancel(platform: Platform, sender: Address, cluster_id: int) -> Plan:
@@ -313,7 +325,8 @@ async def _freeze_first(platform: Platform, cluster_id: int, investor: Address) 
 def _refund_step(offering: Offering, cluster_id: int, investor: Address, usd6: int) -> Step:
     text = f"Refund {price(usd6)} to the investor {investor}."
     skip_on = "Offering_NothingToRefund" if usd6 else None
-    return offering.step("refund", cluster_id, investor, text=text, skip_on=skip_on)
+    step = offering.step("refund", cluster_id, investor, text=text, skip_on=skip_on)
+    return replace(step, gas=_REFUND_GAS)
 
 
 async def _paying_vehicle(platform: Platform, cluster_id: int, pay_old_payee: bool) -> Vehicle:

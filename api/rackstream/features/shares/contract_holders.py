@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
+from rackstream.chain.batches import with_code
 from rackstream.chain.client import ChainClient
+from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import ContractReverted, NodeRefused
 from rackstream.types import Address
 
 _DELEGATION: Final = bytes.fromhex("ef0100")
 """Starts the code of an ordinary account that has delegated (EIP-7702). Its key still works."""
+
+_PARALLEL: Final = 8
 
 
 async def admission_warnings(client: ChainClient, wallet: Address) -> list[str]:
@@ -30,6 +36,13 @@ async def admission_warnings(client: ChainClient, wallet: Address) -> list[str]:
         f"Warning: {wallet} is a contract. Anybody can have its shares’ income and sale proceeds"
         " paid to it. That money is lost unless the contract can pass on dollars, as a wallet can."
     ]
+
+
+async def risky_contracts(client: ChainClient, wallets: Iterable[Address]) -> dict[Address, str]:
+    """Find those of many wallets that may not pass money on, each with its warning."""
+    contracts = await with_code(client, wallets)
+    found = await map_concurrently(partial(admission_warnings, client), contracts, _PARALLEL)
+    return {wallet: texts[0] for wallet, texts in zip(contracts, found, strict=True) if texts}
 
 
 async def _answers(client: ChainClient, contract: Address, view: str) -> bool:

@@ -12,13 +12,14 @@ from rackstream.features.shares.contract import (
     NEVER,
     WHOLE,
     HoldingLimits,
+    HoldingRefusal,
     InvestorClass,
     Order,
     OrderKind,
     OrderStatus,
 )
 from rackstream.features.shares.reader import Rules
-from rackstream.formatting import SECONDS_A_DAY, share_count, utc
+from rackstream.formatting import SECONDS_A_DAY, share_count, shares, utc
 
 
 def attestation_terms(attestation: Attestation) -> list[str]:
@@ -28,6 +29,19 @@ def attestation_terms(attestation: Attestation) -> list[str]:
         f"Class {InvestorClass(attestation.investor_class).name.lower()}, country"
         f" {attestation.country}, valid until {utc(attestation.expires_at)}.",
     ]
+
+
+def issue_refusal(wallet: str, refusal: HoldingRefusal, limit: int) -> str:
+    """Say which holding rule keeps a wallet from receiving new shares."""
+    reasons = {
+        HoldingRefusal.RECEIVER_NOT_ATTESTED: "it is not admitted",
+        HoldingRefusal.RECEIVER_BLOCKED: "it was lost and replaced",
+        HoldingRefusal.COUNTRY_EXCLUDED: f"its country, {limit}, is excluded",
+        HoldingRefusal.RECEIVER_BELOW_MINIMUM: f"an investor must hold at least {shares(limit)}",
+        HoldingRefusal.RECEIVER_ABOVE_MAXIMUM: f"an investor may hold at most {shares(limit)}",
+        HoldingRefusal.TOO_MANY_HOLDERS: f"the number of investors is limited to {limit:,}",
+    }
+    return f"{wallet} cannot receive shares: {reasons[refusal]}"
 
 
 def listed(countries: Sequence[int]) -> str:

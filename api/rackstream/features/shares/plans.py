@@ -1,4 +1,4 @@
-"""Plans admissions, share issues, holding limits, pledges, freezes and legal orders.
+"""Plans admissions, holding limits, pledges, freezes and legal orders.
 
 Amounts are in millionths of a share, and times are Unix seconds.
 """
@@ -11,12 +11,12 @@ from typing import Any, Final, Literal
 
 from rackstream.chain import roles
 from rackstream.chain.contract_accounts import with_delegation
-from rackstream.chain.plan import Plan, Step, rechecked
+from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import Conflict, ContractReverted, NotFound, OutOfRange
+from rackstream.errors import ContractReverted, NotFound, OutOfRange
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.shares import messages, reader
 from rackstream.features.shares.contract import (
@@ -28,7 +28,7 @@ from rackstream.features.shares.contract import (
     attestation_message,
     attestation_struct,
 )
-from rackstream.formatting import SECONDS_A_DAY, counted, share_count, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, share_count, shares, utc
 from rackstream.types import UINT64_MAX, Address, Signature
 
 MAX_LOCK_DAY: Final = 2**16 - 1
@@ -84,49 +84,7 @@ async def revoke(
     return Plan.of(step, terms=[*terms, "The investor keeps all shares and their income."])
 
 
-# -- issuing and limits ---------------------------------------------------------------------------
-
-
-@rechecked
-async def issue(
-    platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
-) -> Plan:
-    """Plan to issue shares until each wallet has received its allocation.
-
-    Allocations are totals, so the same list can be used again, even with more wallets or higher
-    numbers. Raises Conflict if a wallet already got more, since issued shares cannot be recalled.
-    """
-    issued = await reader.read_issued(platform, cluster_id)
-    missing: dict[Address, int] = {}
-    for wallet, allocation in allocations.items():
-        if issued[wallet] > allocation:
-            raise Conflict(
-                f"{wallet} already received {share_count(issued[wallet])} of cluster"
-                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
-                " totals",
-                value=allocation,
-                limit=issued[wallet],
-            )
-        if issued[wallet] < allocation:
-            missing[wallet] = allocation - issued[wallet]
-    if not missing:
-        return Plan(
-            note=f"nothing to issue: all allocations ({len(allocations)}) are already issued"
-        )
-    share = await platform.share(cluster_id)
-    text = (
-        f"Issue {share_count(sum(missing.values()))} of cluster {cluster_id} to"
-        f" {counted(len(missing), 'wallet')}."
-    )
-    return Plan.of(
-        share.step("issue", list(missing), list(missing.values()), text=text),
-        terms=issue_terms(missing),
-    )
-
-
-def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
-    terms = [f"{wallet} receives {share_count(amount)}." for wallet, amount in amounts.items()]
-    return [*terms, "Issued shares cannot be taken back."]
+# -- limits ---------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)

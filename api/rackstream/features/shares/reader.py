@@ -91,13 +91,17 @@ async def read_investor(platform: Platform, wallet: Address) -> tuple[bytes, tup
     return known.investor_id, await platform.identity.wallets_of(known.investor_id)
 
 
+def first_block_of(platform: Platform, cluster_id: int) -> int:
+    """Return a block before which a cluster's share has no events."""
+    recorded = platform.deployment.shares.get(cluster_id)
+    return recorded.block if recorded else platform.block_of("ClusterRegistry")
+
+
 async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
     """Sum the shares ever issued to each wallet, in millionths of a share."""
     share = await platform.share(cluster_id)
-    recorded = platform.deployment.shares.get(cluster_id)
     issued: Counter[Address] = Counter()
-    start = recorded.block if recorded else platform.block_of("ClusterRegistry")
-    for event in await totals.share_supply(share, start).events():
+    for event in await totals.share_supply(share, first_block_of(platform, cluster_id)).events():
         if event.fields["from"] == ZERO_ADDRESS:
             issued[event.fields["to"]] += event.fields["value"]
     return issued
@@ -108,7 +112,8 @@ async def transfer_refusal(
 ) -> str:
     """Return the reason why a share transfer would be refused, or "" if it is possible."""
     desk = platform.contract("HolderDesk")
-    return str(await desk.read("whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK))
+    reason = await desk.read("whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK)
+    return reason.replace("not attested to as an investor, or no longer", "not admitted")
 
 
 async def read_rules(platform: Platform, cluster_id: int) -> Rules:
@@ -211,6 +216,12 @@ class OpenOrderReader:
 
     async def in_cluster(self, block: Block, cluster_id: int) -> list[Order]:
         return await self._open(block, lambda order: order.clusterId == cluster_id)
+
+    @cached(BLOCKS_KEPT)
+    async def lost_wallets(self, block: Block) -> set[Address]:
+        """Find the wallets that any cluster has recovered, or is recovering."""
+        running = await self._open(block, lambda order: order.kind == OrderKind.RECOVERY)
+        return {order.owner for order in (*running, *await self.executed_recoveries(block))}
 
     @cached(BLOCKS_KEPT)
     async def executed_recoveries(self, block: Block, since: int = 0) -> list[Order]:

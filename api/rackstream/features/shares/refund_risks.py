@@ -9,7 +9,6 @@ from enum import StrEnum
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.features.shares.contract import OrderKind
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.types import UINT64_MAX, Address
 
@@ -31,9 +30,7 @@ class RefundRisks:
 
     async def is_lost(self, block: Block, wallet: Address) -> bool:
         """Whether any cluster has recovered the wallet, or is recovering it."""
-        executed = await self._orders.executed_recoveries(block)
-        orders = [*executed, *await self._orders.of(block, wallet)]
-        return any(order.owner == wallet and order.kind is OrderKind.RECOVERY for order in orders)
+        return wallet in await self._orders.lost_wallets(block)
 
     async def of(self, block: Block, cluster_id: int, wallet: Address) -> RefundRisk | None:
         if await self.is_lost(block, wallet):

@@ -224,8 +224,7 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
     """Reword the contract's reason for refusing a transfer in terms of seller and buyer."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
-    text = text.replace("not attested to as an investor, or no longer", "not admitted")
-    if "not attested" in why_not and receiver == "buyer":
+    if "not admitted" in why_not and receiver == "buyer":
         text += f" {HOW_TO_APPLY}"
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 import re
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -21,7 +22,7 @@ import click
 
 from rackstream.chain.explain import explain
 from rackstream.chain.networks import network_name
-from rackstream.chain.plan import Plan, Planner, Step
+from rackstream.chain.plan import Plan, Planner, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.chain.signer import AccountSigner, Observer, Sent, send_plan, wait_until_idle
 from rackstream.chain.simulation import simulate
@@ -34,6 +35,7 @@ from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.safe_batch import write_batch
 from rackstream.kit.local_node import align_clock, give_gas, has_shortcuts
+from rackstream.kit.progress import Progress
 from rackstream.kit.review import Review
 from rackstream.option_names import option, switch
 from rackstream.types import LOCAL_CHAIN_ID, Address, Signature
@@ -78,6 +80,7 @@ class Run(Observer):
         self._sender: Address | None = None
         self._first: Callable[[], None] | None = None
         self._recheck: Callable[[], Awaitable[None]] | None = None
+        self._sending: Progress | None = None
         self._result: dict[str, Any] = {}
         self.document: object = None
         self.parts: Sequence[RenderableType] = ()
@@ -181,7 +184,8 @@ class Run(Observer):
                 self.platform, plan.invests_in, plan.party, self._sender or self.address
             )
             plan = replace(plan, terms=[*plan.terms, *notices])
-        self._terms += [term for term in plan.terms if term not in self._terms]
+        known = set(self._terms)
+        self._terms += [term for term in plan.terms if term not in known]
         self._show_plan(plan)
         creates = plan.steps[0].to is None
         if self.mode.dry_run or (self.mode.sender is not None and not creates):
@@ -198,6 +202,8 @@ class Run(Observer):
             # A plain Anvil funds only ten of the twenty test accounts.
             await give_gas(self.platform.client, self._sender)
         self._do_first()
+        is_list = any(step.gas for step in plan.steps)
+        self._sending = self.progress("Transactions sent", len(plan.steps)) if is_list else None
 
     async def accept(self, plan: Plan) -> None:
         """Ask the signer to confirm the plan's terms. End the command if the signer declines."""
@@ -228,6 +234,8 @@ class Run(Observer):
     def mined(self, step: Step, receipt: TransactionReceipt) -> None:
         self.steps.append(_step_json(step) | {"txHash": to_hex(receipt.tx_hash)})
         self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
+        if self._sending is not None:
+            self._sending.advance()
 
     def skipped(self, step: Step, revert: ContractReverted) -> None:
         self.warn(f"Skipped: {step.text} {explain(revert).sentence}")
@@ -264,9 +272,13 @@ class Run(Observer):
         self._do_first()
         if plan.is_independent:
             await simulate(self.platform, plan.steps, self.address)
+        path = self.mode.safe_batch
+        # A Safe executes its whole batch as one transaction.
+        if path is not None and len(steps := first_batch(plan.steps)) < len(plan.steps):
+            postponed = [step.text for step in plan.steps[len(steps) :]]
+            plan = replace(plan, steps=steps, later=[*postponed, *plan.later])
         self.steps += map(_step_json, plan.steps)
         self._result["later"] = list(plan.later)
-        path = self.mode.safe_batch
         if path is not None and not self.mode.dry_run:
             write_batch(path, plan, self.platform.chain_id, self.address)
             self.say(f"Import {path} into Safe’s Transaction Builder, and execute it there.")
@@ -296,6 +308,12 @@ class Run(Observer):
     def warn(self, text: str) -> None:
         """Print a warning or progress message to standard error."""
         self._print(text, is_result=False)
+
+    def progress(self, label: str, total: int) -> Progress:
+        """Start reporting the progress of a long step. A library call logs it instead."""
+        if self.mode.output is not None and self.mode.output.quiet:
+            return Progress(label, total, logging.getLogger("rackstream").info)
+        return Progress(label, total, partial(self._print, is_result=False))
 
     def show(self, document: object, *parts: RenderableType) -> None:
         """Print a command's result: `document` with `--json`, otherwise the tables and texts in

@@ -14,6 +14,7 @@ from rackstream.features.clusters.offering_terms import (
     MIN_PRINCIPAL_USD6,
 )
 from rackstream.features.clusters.terms import MAX_RATE, SHORTEST_TERM, Term
+from rackstream.features.offerings.plans import MAX_ALLOTMENTS
 from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
 from rackstream.formatting import UNIT, price, shares
 from rackstream.kit.units import PERCENT
@@ -32,6 +33,8 @@ def deal_terms(holders: Mapping[Address, int], share_price: object, loans: objec
         raise Malformed("share_price", share_price, "a price above zero, such as 100")
     if not holders:
         raise InvalidInput("share_price needs the buyers, such as holders={'TEST::1': 500}")
+    if len(holders) > MAX_ALLOTMENTS:
+        raise Oversized("holders with share_price", len(holders), MAX_ALLOTMENTS)
     if all(units < UNIT for units in holders.values()):
         raise InvalidInput(
             "holders takes numbers of whole shares, not fractions of the cluster: for 60 % and"

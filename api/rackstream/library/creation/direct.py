@@ -12,13 +12,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from rackstream.chain import roles
+from rackstream.chain.batches import read_each
 from rackstream.chain.contracts.symbols import read_symbols
 from rackstream.chain.plan import OutOfDate, Plan, Recheck
 from rackstream.chain.platform import Platform
 from rackstream.chain.signer import AccountSigner
 from rackstream.chain.views import ClusterStatus
+from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict
 from rackstream.features.clusters import gpu_manifests, held_chips
@@ -26,7 +29,8 @@ from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.reader.registry import find_registered
 from rackstream.features.platform.reader import members_of
-from rackstream.features.shares import plans as share_plans
+from rackstream.features.shares import issuing
+from rackstream.features.shares.admissions import plan_local_admissions
 from rackstream.features.shortcuts import accounts, hours
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.needs import Needs
@@ -35,6 +39,8 @@ from rackstream.kit.cli.run import Run
 from rackstream.kit.local_node import START_AGAIN, give_gas, has_shortcuts
 from rackstream.library.creation.draft import ClusterDraft
 from rackstream.types import Address, ClusterId
+
+_PARALLEL = 8
 
 _NO_REPORTER = (
     "Warning: no reporter gets the list of GPUs, so no hour can be measured. Pass reporter=URL, now"
@@ -148,7 +154,7 @@ class _Creation:
     async def _issue_and_go_live(self) -> None:
         platform = self.run.platform
         as_issuer = (platform, self.issuer, self.cluster_id)
-        issue = await share_plans.issue(*as_issuer, self.holders)
+        issue = await issuing.issue(*as_issuer, self.holders)
         if (await platform.cluster(self.cluster_id)).status is not ClusterStatus.FUNDING:
             if issue.steps:
                 message = f"cluster {self.cluster_id} already exists, with other holders"
@@ -158,7 +164,8 @@ class _Creation:
             return
         await self._send(await clusters.appoint(*as_issuer, roles.OPERATOR, self.operator))
         await self._admit_holders_locally()
-        await self._send(await share_plans.issue(*as_issuer, self.holders))
+        # The terms of the whole list cover the part that an interrupted call has left.
+        await self._send(replace(await issuing.issue(*as_issuer, self.holders), terms=()))
         await self._send(await clusters.go_live(*as_issuer))
 
     async def _admit_holders_locally(self) -> None:
@@ -168,10 +175,17 @@ class _Creation:
         if provider is None:
             return
         await give_gas(platform.client, provider.address)
-        for holder in self.holders:
-            admission = await accounts.plan_admission(platform, provider, holder)
-            await self._send(admission, provider)
-            await give_gas(platform.client, holder)
+        missing = await self._not_admitted()
+        progress = self.run.progress("Admissions signed", len(missing))
+        await self._send(
+            await plan_local_admissions(platform, provider, missing, progress), provider
+        )
+        await map_concurrently(partial(give_gas, platform.client), self.holders, _PARALLEL)
+
+    async def _not_admitted(self) -> list[Address]:
+        identity = self.run.platform.identity
+        can_receive = await read_each(identity, "canReceive", of=self.holders, block="latest")
+        return [holder for holder in self.holders if not can_receive[holder]]
 
     async def _send(self, plan: Plan, signer: AccountSigner | None = None) -> None:
         if plan.steps:
@@ -183,7 +197,7 @@ class _Creation:
         later = list(plan.later)
         if self.run.address == self.issuer:
             terms.append(f"The operator is {self.operator}.")
-            terms += [*share_plans.issue_terms(self.holders), *clusters.GO_LIVE_TERMS]
+            terms += [*issuing.issue_terms(self.holders), *clusters.GO_LIVE_TERMS]
             later.append("Issue the shares, and take the cluster live.")
         terms += self.cautions
         if not self.reporters:
@@ -207,9 +221,7 @@ class _Creation:
 
     async def _require_admissions(self) -> None:
         platform = self.run.platform
-        missing = [
-            holder for holder in self.holders if not await platform.identity.can_receive(holder)
-        ]
+        missing = await self._not_admitted()
         if missing and await accounts.find_kyc_provider(platform) is None:
             raise OtherPartyNeeded(
                 f"a KYC provider ({await self._officers(roles.KYC_PROVIDER_ROLE)}) must first admit"

@@ -21,9 +21,6 @@ from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 MAX_NUMBERED_GPUS: Final = 10_000
 """A larger cluster needs its GPUs' real names, and agents of its own."""
 
-MAX_HOLDERS: Final = 100
-"""One transaction issues all shares. `rackstream share issue` can take a longer list in parts."""
-
 _SAMPLE_INTERVAL_MS: Final = 60_000
 
 

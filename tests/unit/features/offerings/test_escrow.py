@@ -12,6 +12,7 @@ from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.reader.registry import late_test_warning
 from rackstream.features.offerings import plans
 from rackstream.formatting import utc
+from rackstream.kit import multicall
 from tests.support.oracle import Figures, ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import DAY
 from tests.support.scenario import EPOCH_SECONDS, USD, travel_to, travel_to_epoch
@@ -144,9 +145,20 @@ def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, 
     assert "failed; subscribers get back what is in escrow" in refusal
 
 
+@pytest.mark.parametrize("single_calls", [2, 0], ids=["one by one", "in a batch"])
 def test_refund__too_few_shares_sold__everybody_gets_everything(
-    subscribe, record, terminal, sale, holder, other_holder, keeper, accounts
+    subscribe,
+    record,
+    terminal,
+    sale,
+    holder,
+    other_holder,
+    keeper,
+    accounts,
+    monkeypatch,
+    single_calls,
 ):
+    monkeypatch.setattr(multicall, "MAX_SINGLE_CALLS", single_calls)
     subscribe(holder, 700)
     subscribe(other_holder, 49)
     one_investor = f"offering refund 1 --investor {holder.address}"

@@ -114,7 +114,8 @@ def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
     said = terminal.old(f"revoke_investor {line} --yes", compliance).stdout
     assert said.splitlines()[:2] == [holder.address, other_holder.address]
     assert not life.system.identity.canReceive(other_holder)
-    terminal.ok(f"investor admit {line} {PERSON}", kyc_provider)
+    again = terminal.run(f"investor admit {line} {PERSON}", kyc_provider)
+    assert "This admission overrides the revocation" in again.stderr
     assert is_admitted(record, attestation)
 
 
@@ -159,7 +160,7 @@ def test_check_transfer__before_and_after_admission__gives_the_reason(
 ):
     life.issue(share, [holder], [SHARE])
     rest = f"{holder.address} --to {other_holder.address} --shares 1"
-    reason = "The receiver is not attested to as an investor, or no longer."
+    reason = "The receiver is not admitted."
 
     assert terminal.json(f"share check-transfer 1 --owner {rest}") == {
         "isPossible": False,

@@ -19,7 +19,7 @@ from rackstream.domain.payments.prices import Price
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.shares import plans as shares
+from rackstream.features.shares import issuing
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
@@ -139,5 +139,5 @@ async def issue(
     await actors.run(issuer, clusters.appoint, cluster_id, roles.OPERATOR, operator.address)
     await actors.run(REGISTRAR, clusters.appoint, cluster_id, roles.TRUSTEE, trustee)
     allocations = {holder.address: whole * SHARE for holder, whole in holders.items()}
-    await actors.run(issuer, shares.issue, cluster_id, allocations)
+    await actors.run(issuer, issuing.issue, cluster_id, allocations)
     await actors.run(issuer, clusters.go_live, cluster_id)

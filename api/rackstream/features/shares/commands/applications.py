@@ -56,7 +56,7 @@ def view(code: str, **options: Any) -> None:
 
 @application.command()
 @click.argument("code")
-@attestation_options
+@attestation_options(required=True)
 @click.option("--add-wallet", is_flag=True, help="Admit another wallet for an existing investor.")
 @click.option("--reinstate", is_flag=True, help="Allow an investor or wallet that was revoked.")
 @_service_options

@@ -2,56 +2,64 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.formatting import SECONDS_A_DAY, counted
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import Wallet, option_group
+from rackstream.kit.cli.options import Function, InputFile, Wallet, option_group
+from rackstream.tables.options import layout_option
 
 if TYPE_CHECKING:
+    from rackstream.features.shares.admission_list import Policy
     from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 investor = Noun("investor", "Admit wallets as investors, so that they can receive shares.")
 
 _NO_INVESTOR = "--investor-id is required, or --reference and --salt"
 
-attestation_options = option_group(
-    click.option(
-        "--investor-id",
-        metavar="HEX",
-        help="The investor's id, 16 bytes. Or use --reference and --salt.",
-    ),
-    click.option(
-        "--reference", help="The provider's reference for the investor; hashed with --salt."
-    ),
-    click.option(
-        "--salt",
-        help="The provider's secret. The same salt and reference give the same investor id.",
-    ),
-    click.option(
-        "--country",
-        type=click.IntRange(1, 999),
-        required=True,
-        help="ISO 3166-1 number, such as 528.",
-    ),
-    click.option(
-        "--class",
-        "investor_class",
-        type=click.Choice(["retail", "professional", "institution"]),
-        required=True,
-        help="Class of investor. A share can have a lock-up for each.",
-    ),
-    click.option(
-        "--days",
-        type=click.IntRange(1, 3_650),
-        default=365,
-        show_default=True,
-        help="How long the attestation is valid.",
-    ),
-)
+
+def attestation_options(*, required: bool) -> Callable[[Function], Function]:
+    """Create the options that describe an investor. `required` applies to country and class."""
+    return option_group(
+        click.option(
+            "--investor-id",
+            metavar="HEX",
+            help="The investor's id, 16 bytes. Or use --reference and --salt.",
+        ),
+        click.option(
+            "--reference", help="The provider's reference for the investor; hashed with --salt."
+        ),
+        click.option(
+            "--salt",
+            help="The provider's secret. The same salt and reference give the same investor id.",
+        ),
+        click.option(
+            "--country",
+            type=click.IntRange(1, 999),
+            required=required,
+            help="ISO 3166-1 number, such as 528.",
+        ),
+        click.option(
+            "--class",
+            "investor_class",
+            type=click.Choice(["retail", "professional", "institution"]),
+            required=required,
+            help="Class of investor. A share can have a lock-up for each.",
+        ),
+        click.option(
+            "--days",
+            type=click.IntRange(1, 3_650),
+            default=365,
+            show_default=True,
+            help="How long the attestation is valid.",
+        ),
+    )
 
 
 def given_investor_id(
@@ -103,37 +111,76 @@ async def apply(run: Run, test_dollars: bool) -> None:
 
 
 @investor.sends("admit", signer="a KYC provider")
-@click.option("--wallet", type=Wallet(), required=True, help="The investor's wallet.")
-@attestation_options
+@click.option("--wallet", type=Wallet(), help="The investor's wallet. Needs --country and --class.")
+@attestation_options(required=False)
 @click.option("--renew", is_flag=True, help="Attest again even if the wallet is admitted.")
+@click.option(
+    "--csv",
+    "path",
+    type=InputFile(),
+    help="A list instead, CSV or .xlsx, with the columns wallet, reference, country and class.",
+)
+@layout_option("wallet=NAME,reference=NAME")
 async def admit(
     run: Run,
-    wallet: Address,
+    wallet: Address | None,
     investor_id: str | None,
     reference: str | None,
     salt: str | None,
-    country: int,
-    investor_class: str,
+    country: int | None,
+    investor_class: str | None,
     days: int,
     renew: bool,
+    path: Path | None,
+    layout: Layout,
 ) -> None:
-    """Admit a wallet: confirm which investor owns it, so that it can receive shares."""
+    """Admit a wallet, or a list of them: confirm who owns it, so that it can receive shares.
+
+    A list also renews expired admissions, or all of them with --renew. It skips revoked investors
+    and wallets. For a renewal, the column wallet is enough.
+    """
+    from rackstream.features.shares.admission_list import Policy
+    from rackstream.features.shares.contract import InvestorClass
+
+    group = InvestorClass[investor_class.upper()] if investor_class else None
+    policy = Policy(days=days, renew=renew, country=country, investor_class=group)
+    if path is not None:
+        if wallet or investor_id or reference:
+            raise click.UsageError("--csv excludes --wallet, --investor-id and --reference")
+        await _admit_list(run, path, layout, salt=salt, policy=policy)
+    elif wallet is None:
+        raise click.UsageError("either --wallet or --csv is required")
+    elif (person := given_investor_id(investor_id, reference, salt)) is None:
+        raise click.UsageError(_NO_INVESTOR)
+    else:
+        await _admit_one(run, wallet, person, policy=policy)
+
+
+async def _admit_one(run: Run, wallet: Address, person: bytes, *, policy: Policy) -> None:
     from rackstream.domain.signing.codec import to_hex
-    from rackstream.features.shares import contract, messages, plans, reader
+    from rackstream.features.shares import messages, plans, reader
+    from rackstream.features.shares.admissions import read_standings
     from rackstream.features.shares.contract_holders import admission_warnings
 
-    person = given_investor_id(investor_id, reference, salt)
-    if person is None:
-        raise click.UsageError(_NO_INVESTOR)
-    group = contract.InvestorClass[investor_class.upper()]
+    if policy.country is None or policy.investor_class is None:
+        raise click.UsageError("--wallet needs both --country and --class")
+    days = policy.days
     attestation = await reader.new_attestation(
-        run.platform, wallet, person, country, group, days * SECONDS_A_DAY
+        run.platform, wallet, person, policy.country, policy.investor_class, days * SECONDS_A_DAY
     )
-    if not renew and await reader.is_admitted(run.platform, attestation):
+    if not policy.renew and await reader.is_admitted(run.platform, attestation):
         text = f"{wallet} is already admitted as investor {to_hex(person)}; --renew attests again"
         run.say(text, investorId=person)
         return
     warnings = await admission_warnings(run.platform.client, wallet)
+    standings = await read_standings(
+        run.platform, {wallet: person}, await run.platform.client.block()
+    )
+    if standings[wallet].is_revoked:
+        warnings.append(
+            f"Warning: compliance has revoked {wallet} or its investor. This admission overrides"
+            " the revocation."
+        )
     terms = [*messages.attestation_terms(attestation), *warnings]
     await run.send(
         await plans.admit(
@@ -145,6 +192,47 @@ async def admit(
         investorId=person,
         expiresAt=attestation.expires_at,
     )
+
+
+async def _admit_list(
+    run: Run, path: Path, layout: Layout, *, salt: str | None, policy: Policy
+) -> None:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.shares import plans
+    from rackstream.features.shares.admission_list import read_applicants, review_list
+    from rackstream.features.shares.admissions import signed_calls
+    from rackstream.features.shares.wallet_lists import BadRows
+    from rackstream.kit import multicall
+
+    platform = run.platform
+    bad = BadRows()
+    applicants = read_applicants(path, layout, salt=salt, find=run.connection.find_signer, bad=bad)
+    review = await review_list(platform, applicants, policy, bad)
+    for revoked in review.revoked:
+        run.warn(f"Skipped row {revoked.row}: {revoked.wallet} or its investor was revoked.")
+    run.report(unchanged=review.unchanged, revoked=[each.wallet for each in review.revoked])
+    others = f"{len(review.unchanged):,} already admitted, {len(review.revoked):,} revoked"
+    wanted = review.attestations
+    if not wanted:
+        run.say(f"nobody to admit: {others}", admitted=[])
+        return
+    # The first admission checks the provider and its signature, and asks for confirmation.
+    terms = review.terms()
+    await plans.admit(platform, run.address, wanted[0], lambda message: run.sign(message, *terms))
+    calls = signed_calls(
+        platform, run.signer, wanted, run.progress("Admissions signed", len(wanted))
+    )
+    steps = await multicall.bundled(platform, calls, "admission")
+    sent = await multicall.send_all(run, Plan(steps, is_independent=True))
+    admitted = {
+        event.fields["wallet"] for event in sent.events(platform.identity, "WalletAttested")
+    }
+    text = f"admitted {counted(len(admitted), 'wallet')} for {policy.days} days; skipped {others}"
+    run.say(text, admitted=sorted(admitted))
+    missing = [
+        call for each, call in zip(wanted, calls, strict=True) if each.wallet not in admitted
+    ]
+    await multicall.require_done(run, missing, sent)
 
 
 @investor.sends("revoke", signer="compliance")

@@ -56,18 +56,20 @@ async def issue(
 
     For each wallet, give the total number of shares, including those issued to it earlier. The
     command issues only the difference. So you can safely use a list again, even with new lines or
-    higher totals.
+    higher totals. A long list is checked as a whole, and then sent in batches.
     """
-    from rackstream.features.shares import plans
+    from rackstream.features.shares import issuing
     from rackstream.features.shares.allocations import read_allocations
 
+    as_issuer = run.platform, run.address, cluster_id
     if path is not None and wallet is None and amount is None:
         allocations = read_allocations(path, layout, run.connection.find_signer)
+        plan = await issuing.issue(*as_issuer, allocations, allocations.rows)
     elif path is None and wallet is not None and amount is not None:
-        allocations = {wallet: amount}
+        plan = await issuing.issue(*as_issuer, {wallet: amount})
     else:
         raise click.UsageError("either --to and --shares are required, or --csv")
-    sent = await run.send(await plans.issue(run.platform, run.address, cluster_id, allocations))
+    sent = await run.send(plan)
     events = sent.events(await run.platform.share(cluster_id), "Transfer")
     issued = {event.fields["to"]: event.fields["value"] for event in events}
     for holder, units in issued.items():

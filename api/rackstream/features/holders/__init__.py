@@ -1,0 +1,1 @@
+"""The register of a cluster's holders, and payouts to all of them."""

@@ -1,0 +1,35 @@
+"""The JSON model of the register's rows, for `--json` and the library."""
+
+from __future__ import annotations
+
+from typing import Self
+
+from pydantic import Field
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.holders.reader import Holder
+from rackstream.schemas import Account, BigInteger, Row
+
+
+class ListedHolder(Row):
+    """A row of the register. At a record date, the fields after `borrower` are null."""
+
+    owner: Account
+    units: BigInteger = Field(description="In 10⁻⁶ share.")
+    percent: float = Field(description="Percentage of all shares, from 0 to 100.")
+    borrower: Account | None = Field(description="The borrower, if `owner` is a loan wallet.")
+    investor_id: str | None
+    country: int | None = Field(description="ISO 3166-1 number.")
+    admission_expires_at: int | None = Field(description="Unix time; 0 after a revocation.")
+    unclaimed_usd6: BigInteger | None = Field(description="Income and sale proceeds still owed.")
+
+    @classmethod
+    def of(cls, holder: Holder, supply: int) -> Self:
+        attestation = holder.attestation
+        return cls.from_record(
+            holder,
+            percent=100 * holder.units / (supply or 1),
+            investor_id=to_hex(attestation.investor_id) if attestation else None,
+            country=attestation.country if attestation else None,
+            admission_expires_at=attestation.expires_at if attestation else None,
+        )

@@ -1,0 +1,78 @@
+"""Shows the register as a table for the terminal, and as a CSV file."""
+
+from __future__ import annotations
+
+import csv
+import io
+from datetime import UTC, datetime
+from decimal import Decimal
+from typing import Final
+
+from rich.table import Table
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.holders.reader import Holder, Register
+from rackstream.formatting import LAST_DATE, UNIT, cents, counted, percent, shares, utc
+from rackstream.kit.cli.tables import numbers, table_of
+
+MAX_SHOWN: Final = 50
+
+_COLUMNS: Final = ("owner", "shares", "percent", "borrower")
+_TODAYS_COLUMNS: Final = ("investor_id", "country", "admitted_until", "unclaimed_usd")
+
+
+def register_table(cluster_id: int, register: Register, *, is_today: bool) -> Table:
+    which = f"The {MAX_SHOWN} largest holders" if len(register.holders) > MAX_SHOWN else "Holders"
+    table = table_of(f"{which} of cluster {cluster_id}", "owner")
+    numbers(table, "shares", "ownership")
+    if is_today:
+        numbers(table, "country", "admitted until", "unclaimed")
+    for holder in register.holders[:MAX_SHOWN]:
+        loan = f"\nloan wallet of {holder.borrower}" if holder.borrower else ""
+        ownership = percent(holder.units, register.supply, decimals=4)
+        cells = [holder.owner + loan, shares(holder.units), ownership]
+        if holder.unclaimed_usd6 is not None:
+            _, country, until = _admission(holder)
+            cells += [country, until, cents(holder.unclaimed_usd6)]
+        table.add_row(*cells)
+    return table
+
+
+def describe_register(register: Register) -> str:
+    count = sum(holder.units > 0 for holder in register.holders)
+    text = f"At {utc(register.at)}: {counted(count, 'holder')}, {shares(register.supply)} shares."
+    if unclaimed_usd6 := sum(holder.unclaimed_usd6 or 0 for holder in register.holders):
+        text += f" Unclaimed: {cents(unclaimed_usd6)}."
+    if others := len(register.holders) - count:
+        text += f" This includes the money of {counted(others, 'wallet')} without shares."
+    return text
+
+
+def register_csv(register: Register, *, is_today: bool) -> bytes:
+    """Write all rows, in shares and dollars. Percentages are rounded down to six decimals."""
+    text = io.StringIO()
+    writer = csv.writer(text)
+    writer.writerow(_COLUMNS + _TODAYS_COLUMNS if is_today else _COLUMNS)
+    for holder in register.holders:
+        ownership = 100 * UNIT * holder.units // (register.supply or 1)
+        cells = [holder.owner, _decimal(holder.units), _decimal(ownership), holder.borrower]
+        if holder.unclaimed_usd6 is not None:
+            cells += [*_admission(holder), _decimal(holder.unclaimed_usd6)]
+        writer.writerow(cells)
+    return text.getvalue().encode()
+
+
+def _admission(holder: Holder) -> tuple[str, str, str]:
+    """Return the investor id, the country, and the day on which the admission ends."""
+    if (known := holder.attestation) is None:
+        return "", "", ""
+    day = datetime.fromtimestamp(min(known.expires_at, LAST_DATE), UTC).date()
+    return (
+        to_hex(known.investor_id),
+        str(known.country),
+        str(day) if known.expires_at else "revoked",
+    )
+
+
+def _decimal(millionths: int) -> str:
+    return f"{Decimal(millionths).scaleb(-6):f}"

@@ -1,0 +1,208 @@
+"""Reads a KYC provider's list of investors, and decides whom to admit, renew or skip."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Attestation
+from rackstream.domain.signing.codec import parse_hex, to_hex
+from rackstream.errors import InvalidInput, Malformed, TableRefused
+from rackstream.features.shares.admissions import Standing, read_standings
+from rackstream.features.shares.contract import InvestorClass, investor_id_of
+from rackstream.features.shares.contract_holders import risky_contracts
+from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, wallet_rows
+from rackstream.formatting import SECONDS_A_DAY, counted, utc
+from rackstream.tables.columns import Column
+from rackstream.tables.files import table_lines
+from rackstream.tables.layout import Layout
+from rackstream.tables.numbers import is_rounded
+from rackstream.tables.rows import Rows
+from rackstream.types import Address
+
+COLUMNS: Final = (
+    WALLET,
+    Column("id", ("investor id",), is_required=False),
+    Column("reference", ("reference", "customer reference"), is_required=False),
+    Column("country", ("country", "country code"), is_required=False),
+    Column("class", ("class", "investor class"), is_required=False),
+)
+
+_MAX_WALLETS: Final = 32
+"""The most wallets of one investor (`IdentityRegistry.MAX_WALLETS_PER_INVESTOR`)."""
+
+_NO_INVESTOR: Final = bytes(16)
+_COUNTRY: Final = re.compile(r"0*([1-9][0-9]{0,2})(?:[.,]0{1,2})?")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Applicant:
+    """A row of the list. None stands for an empty cell."""
+
+    row: int
+    wallet: Address
+    investor_id: bytes | None
+    country: int | None
+    investor_class: int | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Policy:
+    """The command's options. `country` and `investor_class` fill the empty cells of new wallets."""
+
+    days: int
+    renew: bool
+    country: int | None
+    investor_class: int | None
+
+
+@dataclass
+class Review:
+    """The attestations to sign, and the wallets that get none."""
+
+    attestations: list[Attestation] = field(default_factory=list)
+    unchanged: list[Address] = field(default_factory=list)
+    revoked: list[Applicant] = field(default_factory=list)
+    renewals: int = 0
+    warnings: list[str] = field(default_factory=list)
+
+    def terms(self) -> list[str]:
+        groups = Counter((each.investor_class, each.country) for each in self.attestations)
+        return [
+            f"You attest who owns {counted(len(self.attestations), 'wallet')}, including"
+            f" {counted(self.renewals, 'renewal')}. A wallet can never change its investor.",
+            *(
+                f"Class {InvestorClass(group).name.lower()}, country {country}:"
+                f" {counted(count, 'wallet')}."
+                for (group, country), count in sorted(groups.items())
+            ),
+            f"The admissions are valid until {utc(self.attestations[0].expires_at)}.",
+            *self.warnings,
+        ]
+
+
+def read_applicants(
+    path: Path, layout: Layout, *, salt: str | None, find: FindSigner, bad: BadRows
+) -> list[Applicant]:
+    """Read the valid rows of a list, and add the others to `bad`. Raises InvalidInput."""
+    rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout)
+    applicants = []
+    for row, wallet, cells in wallet_rows(rows, find, bad):
+        if wallet is None:
+            continue
+        given_id, reference, country, group = map(str.strip, cells)
+        if reference and not given_id and not salt:
+            raise InvalidInput("the list has references, so --salt is required")
+        try:
+            applicant = Applicant(
+                row=row,
+                wallet=wallet,
+                investor_id=_investor_id(row, given_id, reference, salt=salt or ""),
+                country=_country(row, country) if country else None,
+                investor_class=_class(row, group) if group else None,
+            )
+        except Malformed as error:
+            bad.add(row, error)
+        else:
+            applicants.append(applicant)
+    if not applicants:
+        bad.require_none()
+        raise Malformed("list", str(path), "at least one wallet")
+    return applicants
+
+
+def _investor_id(row: int, given_id: str, reference: str, *, salt: str) -> bytes | None:
+    if given_id:
+        return parse_hex(given_id, f"investor id in row {row}", 16)
+    if is_rounded(reference):
+        expected = "all digits: a spreadsheet has rounded the number"
+        raise Malformed(f"reference in row {row}", reference, expected)
+    return investor_id_of(reference, salt) if reference else None
+
+
+def _country(row: int, cell: str) -> int:
+    if found := _COUNTRY.fullmatch(cell):
+        return int(found[1])
+    raise Malformed(f"country in row {row}", cell, "an ISO 3166-1 number, such as 528")
+
+
+def _class(row: int, cell: str) -> int:
+    if cell.upper() in InvestorClass.__members__:
+        return InvestorClass[cell.upper()]
+    raise Malformed(f"class in row {row}", cell, "retail, professional or institution")
+
+
+async def review_list(
+    platform: Platform, applicants: list[Applicant], policy: Policy, bad: BadRows
+) -> Review:
+    """Compare a list with the registry. Raises InvalidInput with all bad rows."""
+    proposed = {each.wallet: each.investor_id or _NO_INVESTOR for each in applicants}
+    standings = await read_standings(platform, proposed, await platform.client.block())
+    now = await platform.now()
+    review = Review()
+    added = Counter[bytes]()
+    for applicant in applicants:
+        standing = standings[applicant.wallet]
+        if standing.is_revoked:
+            review.revoked.append(applicant)
+            continue
+        try:
+            wanted = _attestation(applicant, standing, policy)
+        except TableRefused as error:
+            bad.add(applicant.row, error)
+            continue
+        if standing.known and _is_current(standing.known, wanted, now=now, renew=policy.renew):
+            review.unchanged.append(applicant.wallet)
+            continue
+        review.attestations.append(wanted)
+        if standing.known:
+            review.renewals += 1
+            continue
+        others = len(standing.wallets) + added[wanted.investor_id]
+        added[wanted.investor_id] += 1
+        if others >= _MAX_WALLETS:
+            bad.refuse(applicant.row, f"an investor can have at most {_MAX_WALLETS} wallets")
+        elif others:
+            review.warnings.append(
+                f"Caution: the investor in row {applicant.row} has another wallet. A recovery can"
+                f" move its shares to {applicant.wallet}."
+            )
+    bad.require_none()
+    wallets = [attestation.wallet for attestation in review.attestations]
+    review.warnings += (await risky_contracts(platform.client, wallets)).values()
+    return review
+
+
+def _attestation(applicant: Applicant, standing: Standing, policy: Policy) -> Attestation:
+    """Build a row's attestation. Empty cells keep a known wallet's values. Raises TableRefused."""
+    wallet = applicant.wallet
+    defaults = standing.known or policy
+    country = applicant.country or defaults.country
+    investor_class = applicant.investor_class or defaults.investor_class
+    if not int(wallet, 16):
+        problem = "the zero address cannot be admitted"
+    elif standing.investor_id == _NO_INVESTOR:
+        problem = f"{wallet} is new, so it needs a reference or an investor id"
+    elif applicant.investor_id not in (None, standing.investor_id):
+        problem = (
+            f"{wallet} belongs to investor {to_hex(standing.investor_id)} permanently: check the"
+            " reference and --salt"
+        )
+    elif country is None or investor_class is None:
+        name = "country" if country is None else "class"
+        problem = f"{wallet} has no {name}: fill in the column {name}, or add --{name}"
+    else:
+        return standing.attestation(country, investor_class, policy.days * SECONDS_A_DAY)
+    raise TableRefused(problem, row=applicant.row, value=wallet)
+
+
+def _is_current(known: Attestation, wanted: Attestation, *, now: int, renew: bool) -> bool:
+    """Whether a wallet needs no new attestation. A renewal that would move the expiry by less than
+    a day counts as done, so that an interrupted run continues where it stopped."""
+    is_same = (known.country, known.investor_class) == (wanted.country, wanted.investor_class)
+    is_renewed = abs(wanted.expires_at - known.expires_at) < SECONDS_A_DAY
+    return is_same and known.expires_at > now and (is_renewed or not renew)

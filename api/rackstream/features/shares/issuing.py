@@ -1,0 +1,146 @@
+"""Plans to issue shares to any number of wallets. Amounts are in millionths of a share."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import replace
+from itertools import chain, islice
+from typing import Final
+
+from rackstream.chain.batches import in_batches, read_each, read_together
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.chain.plan import NEXT_BLOCK, Plan, rechecked
+from rackstream.chain.platform import Platform
+from rackstream.errors import Conflict, ContractReverted
+from rackstream.features.shares import messages, reader
+from rackstream.features.shares.contract import HoldingRefusal
+from rackstream.features.shares.wallet_lists import BadRows
+from rackstream.formatting import counted, shares
+from rackstream.types import Address
+
+BATCH: Final = 100
+"""The most wallets in one transaction."""
+
+_WALLET_GAS: Final = 55_000
+_MAX_LISTED: Final = 100
+_LISTED_OF_MANY: Final = 10
+
+
+@rechecked
+async def issue(
+    platform: Platform,
+    issuer: Address,
+    cluster_id: int,
+    allocations: Mapping[Address, int],
+    rows: Mapping[Address, int] | None = None,
+) -> Plan:
+    """Plan to issue shares until each wallet has received its allocation.
+
+    Allocations are totals, so the same list can be used again, even with more wallets or higher
+    numbers. Raises Conflict if a wallet already got more, since issued shares cannot be recalled.
+    With the `rows` of a file, one error lists all wallets that cannot get their shares.
+    """
+    # Read the nonce before the shares. Two runs at once then collide, instead of both issuing.
+    nonce = await platform.client.nonce_of(issuer)
+    issued = await reader.read_issued(platform, cluster_id)
+    bad = BadRows()
+    missing: dict[Address, int] = {}
+    for wallet, allocation in allocations.items():
+        if issued[wallet] < allocation:
+            missing[wallet] = allocation - issued[wallet]
+        elif issued[wallet] > allocation:
+            message = (
+                f"{wallet} already received {shares(issued[wallet])} shares of cluster"
+                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
+                " totals"
+            )
+            if rows is None:
+                raise Conflict(message, value=allocation, limit=issued[wallet])
+            bad.refuse(rows[wallet], message)
+    share = await platform.share(cluster_id)
+    if rows is not None:
+        for wallet, reason in (await _refusals(platform, share, missing)).items():
+            bad.refuse(rows[wallet], reason)
+        bad.require_none()
+    if not missing:
+        return Plan(
+            note=f"nothing to issue: all allocations ({len(allocations)}) are already issued"
+        )
+    steps = []
+    for wallets in in_batches(list(missing), BATCH):
+        amounts = [missing[wallet] for wallet in wallets]
+        text = (
+            f"Issue {shares(sum(amounts))} shares of cluster {cluster_id} to"
+            f" {counted(len(wallets), 'wallet')}."
+        )
+        step = share.step("issue", wallets, amounts, text=text)
+        steps.append(replace(step, gas=_WALLET_GAS * len(wallets)))
+    if len(steps) > 1:
+        await _require_authorised(platform, cluster_id, sum(missing.values()))
+        steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
+    return Plan(steps, issue_terms(missing))
+
+
+def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
+    is_long = len(amounts) > _MAX_LISTED
+    listed = islice(amounts.items(), _LISTED_OF_MANY if is_long else None)
+    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in listed]
+    if is_long:
+        terms.append(
+            f"With the rest of the list, {len(amounts):,} wallets receive"
+            f" {shares(sum(amounts.values()))} shares. The largest allocation is"
+            f" {shares(max(amounts.values()))}."
+        )
+    return [*terms, "Issued shares cannot be taken back."]
+
+
+async def _require_authorised(platform: Platform, cluster_id: int, amount: int) -> None:
+    """Check the whole list, since the contract would refuse only a later batch."""
+    supply = await (await platform.share(cluster_id)).total_supply()
+    left = (await platform.cluster(cluster_id)).authorised_shares - supply
+    if amount > left:
+        raise ContractReverted("ClusterShare_OverAuthorised", {"amount": amount, "limit": left})
+
+
+async def _refusals(
+    platform: Platform, share: ClusterShare, amounts: Mapping[Address, int]
+) -> dict[Address, str]:
+    """Ask the holding rules about each wallet, as if the wallets before it had their shares."""
+    identity = platform.identity
+    attestations = await read_each(identity, "attestationOf", of=amounts, block="latest")
+    balances = await read_each(share, "balanceOf", of=amounts, block="latest")
+    investors = {wallet: attestation.investorId for wallet, attestation in attestations.items()}
+    totals = Counter[bytes]()
+    reads = []
+    for wallet, investor in investors.items():
+        totals[investor] += amounts[wallet]
+        move = ZERO_ADDRESS, wallet, totals[investor], 0, balances[wallet]
+        reads.append((identity, "refusalOf", share.address, *move))
+    answers = await read_together(platform.client, reads, NEXT_BLOCK)
+    refusals = {
+        wallet: messages.issue_refusal(wallet, HoldingRefusal(refusal), limit)
+        for wallet, (refusal, limit) in zip(amounts, answers, strict=True)
+        if refusal
+    }
+    accepted = {wallet: investors[wallet] for wallet in amounts if wallet not in refusals}
+    return refusals | await _beyond_max_holders(platform, share, accepted)
+
+
+async def _beyond_max_holders(
+    platform: Platform, share: ClusterShare, investors: Mapping[Address, bytes]
+) -> dict[Address, str]:
+    identity = platform.identity
+    limit = (await identity.read("limitsOf", share.address)).maxHolders
+    if not limit:
+        return {}
+    wallets = await read_each(identity, "walletsOf", of=investors.values(), block="latest")
+    balances = await read_each(share, "balanceOf", of=chain(*wallets.values()), block="latest")
+    new = [investor for investor, own in wallets.items() if not any(map(balances.get, own))]
+    places = max(limit - await identity.read("holdersOf", share.address), 0)
+    beyond = set(new[places:])
+    return {
+        wallet: messages.issue_refusal(wallet, HoldingRefusal.TOO_MANY_HOLDERS, limit)
+        for wallet, investor in investors.items()
+        if investor in beyond
+    }

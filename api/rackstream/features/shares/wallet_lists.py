@@ -1,0 +1,97 @@
+"""The parts that lists of admissions and of allocations share: wallets, a limit, and bad rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+from rackstream.chain.signer import AccountSigner
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import Duplicated, Malformed, RackstreamError, TableRefused
+from rackstream.kit.cli.accounts import UnknownAccount
+from rackstream.tables.columns import Column
+from rackstream.tables.rows import Rows, is_total
+from rackstream.types import Address
+
+WALLET: Final = Column("wallet", ("wallet", "wallet address", "holder address", "address", "owner"))
+
+MAX_ROWS: Final = 100_000
+
+FindSigner = Callable[[str], AccountSigner]
+
+_QUALIFIER = re.compile(
+    r"\b(?:(?:class|series|round|tranche) \w+|shares|issued|outstanding|allocated|and|of|sub)\b"
+    r"|zwischen|[-:.()]",
+    re.IGNORECASE,
+)
+"""Words allowed next to "Total" in a row of sums. With other words, as in "Total Ltd", the cell is
+read as a name."""
+
+
+class BadRows:
+    """Collects the errors of a list, so that its owner can fix them all at once."""
+
+    def __init__(self) -> None:
+        self._errors: list[tuple[int, RackstreamError]] = []
+
+    def add(self, row: int, error: RackstreamError) -> None:
+        self._errors.append((row, error))
+
+    def refuse(self, row: int, reason: str) -> None:
+        self.add(row, TableRefused(reason, row=row))
+
+    def require_none(self) -> None:
+        """Raise the only error, or TableRefused with all of them."""
+        errors = [error for _, error in sorted(self._errors, key=lambda entry: entry[0])]
+        if len(errors) == 1:
+            raise errors[0]
+        if errors:
+            lines = "".join(f"\n  - {error.message}" for error in errors)
+            message = f"the list has {len(errors):,} errors, so nothing was sent:{lines}"
+            raise TableRefused(message, value=len(errors))
+
+
+def wallet_rows(
+    rows: Rows, find: FindSigner, bad: BadRows
+) -> Iterator[tuple[int, Address | None, Sequence[str]]]:
+    """Yield each row's number, wallet and other cells. The wallet of a "Total" row is None.
+
+    A wallet is an address, or an alias that `find` knows. Invalid and repeated ones go to `bad`.
+    """
+    seen = set()
+    for count, (row, (cell, *others)) in enumerate(rows):
+        if count == MAX_ROWS:
+            message = f"more than {MAX_ROWS:,} wallets: split the file"
+            raise TableRefused(message, row=row, limit=MAX_ROWS)
+        try:
+            wallet = _holder(cell.strip(), row, rows, find)
+        except Malformed as error:
+            bad.add(row, error)
+            continue
+        if wallet is not None and wallet in seen:
+            bad.add(row, Duplicated(f"row {row}: wallet", wallet))
+        seen.add(wallet)
+        yield row, wallet, others
+
+
+def _holder(wallet: str, row: int, rows: Rows, find: FindSigner) -> Address | None:
+    """Parse a row's wallet, or return None if the row is a total and has no valid address."""
+    if is_total(wallet):
+        return None
+    try:
+        return _address(wallet, f"wallet in row {row}", find)
+    except Malformed:
+        labels = (_QUALIFIER.sub("", cell) for cell in rows.fields)
+        if wallet.startswith("0x") or not any(map(is_total, labels)):
+            raise
+        return None
+
+
+def _address(wallet: str, field: str, find: FindSigner) -> Address:
+    if not wallet or wallet.startswith("0x"):
+        return parse_address(wallet, field)
+    try:
+        return find(wallet).address
+    except UnknownAccount:
+        raise Malformed(field, wallet, "an address, or the alias of an account") from None

@@ -1,0 +1,145 @@
+"""`investor admit --csv` and `share issue --csv`, with more rows than fit into a transaction."""
+
+import json
+import re
+
+import pytest
+from ape import chain
+
+from rackstream.chain.signer import NonceUsed, send_plan
+from rackstream.chain.transactions import MAX_GAS
+from rackstream.deployment.network import signer_of
+from rackstream.features.shares import issuing
+from rackstream.features.shares.contract import investor_id_of
+from tests.support.crowd import crowd_of, killed_after, write_list
+from tests.support.owners import days_later
+from tests.support.scenario import SHARE
+
+CROWD = crowd_of(230)
+STRANGERS = crowd_of(237)[230:]
+TOTAL = sum(1 + number % 7 for number in range(230)) * SHARE
+
+
+@pytest.fixture(scope="module", autouse=True)
+def path(terminal, share, kyc_provider, tmp_path_factory):
+    """The list of an admitted crowd. The first run was killed."""
+    path = write_list(tmp_path_factory.mktemp("lists") / "crowd.csv", CROWD)
+    line = f"investor admit --csv {path} --salt s"
+    with killed_after(1):
+        terminal.run(line, kyc_provider)
+    rest = terminal.json(line, kyc_provider)
+    assert rest["unchanged"]
+    assert sorted(rest["unchanged"] + rest["admitted"]) == sorted(CROWD)
+    full = chain.provider.make_request("eth_getTransactionByHash", [rest["steps"][0]["txHash"]])
+    assert int(full["gas"], 16) <= MAX_GAS
+    return path
+
+
+@pytest.fixture
+def listed(tmp_path):
+    def write(*lines):
+        (tmp_path / "list.csv").write_text("\n".join(lines))
+        return tmp_path / "list.csv"
+
+    return write
+
+
+def rows_in(error):
+    return [int(row) for row in re.findall(r"^  - .*?row (\d+)", error, re.MULTILINE)]
+
+
+def test_admit__yearly_renewal__keeps_the_details_and_skips_the_revoked(
+    terminal, life, listed, kyc_provider, compliance
+):
+    identity = life.system.identity
+    identity.revokeWallet(CROWD[0], sender=compliance)
+    identity.revokeInvestor(investor_id_of("c-1", "s"), sender=compliance)
+    days_later(300)
+    path = listed("Wallet;Reference", *CROWD[:4], f"{STRANGERS[0]};c-1")
+    line = f"investor admit --csv {path} --salt s --country 840 --class institution"
+    assert terminal.json(line, kyc_provider)["admitted"] == []
+
+    renewed = terminal.json(f"{line} --renew", kyc_provider)
+
+    assert renewed["admitted"] == sorted(CROWD[2:4])
+    assert renewed["revoked"] == [*CROWD[:2], STRANGERS[0]]
+    assert terminal.json(f"{line} --renew", kyc_provider)["steps"] == []
+    days_later(100)
+    assert [identity.canReceive(wallet) for wallet in CROWD[:5]] == [
+        False,
+        False,
+        True,
+        True,
+        False,
+    ]
+    assert tuple(identity.attestationOf(CROWD[2]))[1:4] == (investor_id_of("c-2", "s"), 528, 1)
+    expired = terminal.json(f"investor admit --csv {listed('wallet', CROWD[4])}", kyc_provider)
+    assert expired["admitted"] == [CROWD[4]]
+
+
+def test_admit__bad_rows__are_all_named(terminal, listed, kyc_provider):
+    path = listed(
+        "wallet,reference,country,class",
+        f"{STRANGERS[0]},good,040,Retail",
+        "0x12,a,528,retail",
+        f"{STRANGERS[1]},b,NL,retail",
+        f"{STRANGERS[2]},c,528,rich",
+        f"{STRANGERS[3]},,528,retail",
+        f"{STRANGERS[4]},d,,retail",
+        f"{STRANGERS[5]},1.23457E+11,528,retail",
+        f"{CROWD[0]},another,528,retail",
+        f"{STRANGERS[0].lower()},good,40,retail",
+    )
+
+    said = terminal.refused(f"investor admit --csv {path} --salt s", kyc_provider)
+
+    assert rows_in(said) == list(range(3, 11))
+
+
+def test_issue__killed_and_repeated__issues_each_allocation_once(terminal, path, share, issuer):
+    with killed_after(2):
+        terminal.run(f"share issue 1 --csv {path}", issuer)
+
+    assert list(terminal.json(f"share issue 1 --csv {path}", issuer)["issued"]) == CROWD[200:]
+    assert share.totalSupply() == TOTAL
+
+
+def test_issue__two_runs_at_once__the_second_stops(record, share, issuer):
+    allocations = dict.fromkeys(CROWD[:101], SHARE)
+    plan = record.read(lambda platform: issuing.issue(platform, issuer.address, 1, allocations))
+    record.send(issuer, issuing.issue, 1, allocations)
+
+    with pytest.raises(NonceUsed):
+        record.read(lambda platform: send_plan(platform, plan, signer_of(issuer)))
+    assert share.totalSupply() == 101 * SHARE
+
+
+def test_issue__rows_break_holding_rules__are_all_named(terminal, listed, issuer):
+    terminal.ok("share limits set 1 --max-shares 10 --max-holders 2", issuer)
+    wallets = [CROWD[0], STRANGERS[0], CROWD[1], CROWD[2], STRANGERS[1]]
+    path = listed("wallet,shares", *(f"{wallet},5" for wallet in wallets), f"{CROWD[3]},11")
+
+    assert rows_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [3, 5, 6, 7]
+
+
+def test_issue__bad_cells__are_all_named(terminal, listed, issuer):
+    path = listed("wallet,shares", f"{CROWD[0]},many", "0x12,1", f"{CROWD[1]},1", f"{CROWD[2]},-1")
+
+    assert rows_in(terminal.refused(f"share issue 1 --csv {path}", issuer)) == [2, 3, 5]
+
+
+def test_issue__only_the_last_batch_exceeds_the_supply__sends_nothing(terminal, listed, issuer):
+    path = listed("wallet,shares", *(f"{wallet},4400" for wallet in CROWD))
+
+    assert "1,012,000 shares cannot be" in terminal.refused(f"share issue 1 --csv {path}", issuer)
+
+
+def test_issue__for_a_safe__writes_only_what_fits_into_a_transaction(
+    terminal, path, issuer, tmp_path
+):
+    batch = tmp_path / "batch.json"
+
+    said = terminal.ok(f"share issue 1 --csv {path} --from {issuer} --safe-batch {batch}")
+
+    assert len(json.loads(batch.read_text())["transactions"]) == 2
+    assert "run this command again" in said
