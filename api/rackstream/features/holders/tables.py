@@ -12,7 +12,8 @@ from rich.table import Table
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.holders.reader import Holder, Register
-from rackstream.formatting import LAST_DATE, UNIT, cents, counted, percent, shares, utc
+from rackstream.features.shares.messages import describe_ownership
+from rackstream.formatting import LAST_DATE, UNIT, cents, counted, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
 
 MAX_SHOWN: Final = 50
@@ -29,7 +30,7 @@ def register_table(cluster_id: int, register: Register, *, is_today: bool) -> Ta
         numbers(table, "country", "admitted until", "unclaimed")
     for holder in register.holders[:MAX_SHOWN]:
         loan = f"\nloan wallet of {holder.borrower}" if holder.borrower else ""
-        ownership = percent(holder.units, register.supply, decimals=4)
+        ownership = describe_ownership(holder.units, register.supply)
         cells = [holder.owner + loan, shares(holder.units), ownership]
         if holder.unclaimed_usd6 is not None:
             _, country, until = _admission(holder)

@@ -83,7 +83,7 @@ class AllotmentTasks(TaskFinder):
 
         problems = []
         totals = await offering.totals_of(cluster_id, block=block.number)
-        if sum(waiting.values()) != totals.subscribed_shares - totals.issued_shares:
+        if sum(waiting.values()) < totals.subscribed_shares - totals.issued_shares:
             problems.append("the node omits some subscriptions")
         if refused:
             problems.append(f"the holding rules have refused {counted(len(refused), 'investor')}")

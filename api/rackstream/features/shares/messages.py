@@ -19,7 +19,7 @@ from rackstream.features.shares.contract import (
     OrderStatus,
 )
 from rackstream.features.shares.reader import Rules
-from rackstream.formatting import SECONDS_A_DAY, share_count, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, percent, share_count, shares, utc
 
 
 def attestation_terms(attestation: Attestation) -> list[str]:
@@ -42,6 +42,14 @@ def issue_refusal(wallet: str, refusal: HoldingRefusal, limit: int) -> str:
         HoldingRefusal.TOO_MANY_HOLDERS: f"the number of investors is limited to {limit:,}",
     }
     return f"{wallet} cannot receive shares: {reasons[refusal]}"
+
+
+def describe_ownership(units: int, supply: int) -> str:
+    """Format a holding as a percentage, rounded down, with at least two significant digits."""
+    decimals = 2
+    while 0 < 100 * units * 10**decimals < 10 * supply:
+        decimals += 1
+    return percent(units, supply, decimals=decimals).replace(" ", "")
 
 
 def listed(countries: Sequence[int]) -> str:

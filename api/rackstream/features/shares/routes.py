@@ -11,6 +11,7 @@ from starlette.exceptions import HTTPException
 from rackstream.errors import Malformed, OutOfRange
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.shares.messages import describe_ownership
 from rackstream.features.shares.schemas import HoldersAnswer, ShareUnits
 from rackstream.index.queries import HolderPlace
 from rackstream.kit.web.api import ClusterIdPath, CursorQuery, LimitQuery
@@ -20,7 +21,7 @@ from rackstream.kit.web.site import parse_id, site_of
 
 HOLDERS_A_PAGE: Final = 100
 
-routes: Final = Routes(Path(__file__).parent, "clusters")
+routes: Final = Routes(Path(__file__).parent, "clusters", {"ownership": describe_ownership})
 
 
 @routes.page("/cluster/{cluster_id}/holders")

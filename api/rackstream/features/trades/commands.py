@@ -16,7 +16,7 @@ from rackstream.kit.cli.options import (
     cluster_argument,
     option_group,
 )
-from rackstream.option_names import option
+from rackstream.option_names import option, uses_keywords
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
+OFFERS_SHOWN: Final = 20
 TRADES_SHOWN: Final = 20
 
 DEFAULT_HOURS: Final = 24
@@ -36,10 +37,19 @@ trade = Noun("trade", "Buy and sell shares.")
 
 @trade.reads("list")
 @cluster_argument
+@click.option(
+    "--all", "shows_all", is_flag=True, help="Show all offers, not only the best 20 per side."
+)
 async def list_market(
-    run: Run, cluster_id: int, with_offers: bool = True, with_trades: bool = True
+    run: Run,
+    cluster_id: int,
+    with_offers: bool = True,
+    with_trades: bool = True,
+    shows_all: bool = False,
 ) -> None:
     """List a cluster's open offers, the best price first, and its newest trades."""
+    from rackstream.chain.batches import BatchingClient
+    from rackstream.chain.platform import Platform
     from rackstream.features.trades import schemas, tables
     from rackstream.features.trades.reader import ShareOfferReader
     from rackstream.schemas import AnswerBlock
@@ -48,7 +58,14 @@ async def list_market(
     await platform.cluster(cluster_id)
     reader = ShareOfferReader(platform)
     block = await platform.client.block()
-    offers = await reader.book(block.number, await platform.now(), cluster_id)
+    posted = (await reader.history(block.number)).open_offers(await platform.now(), cluster_id)
+    # Each maker's funds take five calls.
+    batching = BatchingClient(*run.connection.urls, chain_id=platform.chain_id)
+    try:
+        funds = ShareOfferReader(Platform(batching, platform.deployment))
+        offers = await funds.covered(posted, block.number)
+    finally:
+        await batching.close()
     trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
     document = {
         "block": AnswerBlock.from_record(block),
@@ -57,7 +74,13 @@ async def list_market(
     }
     parts: list[RenderableType] = []
     if with_offers:
-        parts.append(tables.offers_table(cluster_id, offers))
+        sales = [offer for offer in offers if offer.terms.is_sale]
+        bids = [offer for offer in offers if not offer.terms.is_sale]
+        shown = offers if shows_all else sales[:OFFERS_SHOWN] + bids[:OFFERS_SHOWN]
+        parts.append(tables.offers_table(cluster_id, shown))
+        if len(shown) < len(offers):
+            rest = "The returned list has all" if uses_keywords() else "Add --all to see all"
+            parts.append(f"These are the best {len(shown)} offers. {rest} {len(offers):,}.")
     if with_trades:
         parts.append(tables.trades_table(cluster_id, trades))
     run.show(document, *parts)

@@ -41,8 +41,8 @@ REVERTS: Final[Reverts] = {
         f"The price of {share_count(error['shares'])} comes to zero."
     ),
     "OfferBook_OutOfRange": lambda error: _out_of_range(**error),
-    "OfferBook_NotOpen": NOT_OPEN,
-    "OfferBook_Expired": EXPIRED,
+    "OfferBook_NotOpen": lambda error: _offer_is_gone(error["offerId"], "was taken or cancelled"),
+    "OfferBook_Expired": lambda error: _offer_is_gone(error["offerId"], "has expired"),
     "OfferBook_NotEnoughLeft": "Somebody else took from this offer first, or it has less left.",
     "OfferBook_NotTheTaker": "This offer is reserved for {taker}.",
     "OfferBook_NotTheMaker": "Only its maker can cancel an offer.",
@@ -219,6 +219,11 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
         verb = "posted" if event.name == "OfferPosted" else "cancelled"
         return f"Offer {short_id(fields['offerId'])} is {verb}."
     return "The network has confirmed it."
+
+
+def _offer_is_gone(offer_id: str, reason: str) -> str:
+    """Name the offer, since an order can use many."""
+    return f"Offer {short_id(bytes.fromhex(offer_id.removeprefix('0x')))} {reason}."
 
 
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.chain.batches import read_each
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
@@ -181,6 +182,14 @@ class Voter:
     voted: Sequence[int]
 
 
+@dataclass(frozen=True, slots=True)
+class Delegated:
+    """The shares whose delegates may vote, and the quorum, in 10⁻⁶ shares."""
+
+    votes: int
+    quorum: int
+
+
 Waiting = WaitingVote | DueObjection
 
 
@@ -189,7 +198,7 @@ class VoteReader:
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
-        self._events: dict[Address, FollowedEvents] = {}
+        self._events: dict[tuple[Address, str], FollowedEvents] = {}
         self._calls = PendingCallReader(platform)
         self._is_genuine: dict[tuple[Address, Address], bool] = {}
 
@@ -247,6 +256,21 @@ class VoteReader:
         )
         return Votes(seat, proposals, await self._calls.read(seat.vehicle, block.number))
 
+    @cached()
+    async def delegated(self, seat: Seat, block: Block, second: int) -> Delegated:
+        """Add up the votes that were delegated at a Unix time, such as a proposal's snapshot."""
+        events = self._followed(seat.share, "DelegateVotesChanged")
+        is_past = second < block.time
+        votes = {
+            event.fields["delegate"]: event.fields["newVotes"]
+            for event in await events.until(block.number)
+            if not is_past or await events.time_of(event) <= second
+        }
+        delegates = filter(votes.get, votes)
+        found = await read_each(seat.governor, "exclusionOf", of=delegates, block=block.number)
+        counted = sum(votes[delegate] for delegate in found if found[delegate] == Exclusion.NONE)
+        return Delegated(counted, await _quorum(seat, second, block))
+
     async def waiting_for(
         self, account: Address, cluster_ids: Iterable[ClusterId], block: Block
     ) -> list[Waiting]:
@@ -270,12 +294,6 @@ class VoteReader:
             governor.read("proposalDeadline", proposal_id, block=at),
             governor.read_all("proposalVotes", proposal_id, block=at),
         )
-        if snapshot_at < block.time:
-            quorum = await governor.read("quorum", snapshot_at, block=at)
-        else:
-            supply = await seat.share.read("totalSupply", block=at)
-            # The quorum is rounded up.
-            quorum = -(-supply * QUORUM_BPS // BPS)
         words = DecisionReader(self._platform, seat.cluster_id, seat.vehicle, block)
         is_open = state in _OPEN
         decisions = [await words.read(data, is_open=is_open) for data in fields["calldatas"]]
@@ -292,7 +310,7 @@ class VoteReader:
             votes_for=in_favour,
             votes_against=against,
             abstentions=abstentions,
-            quorum=quorum,
+            quorum=await _quorum(seat, snapshot_at, block),
             decisions=decisions,
             related_delegations=related,
         )
@@ -323,7 +341,16 @@ class VoteReader:
 
     def _followed(self, contract: HolderGovernor | ClusterShare, name: str) -> FollowedEvents:
         start = first_block(self._platform)
-        return self._events.setdefault(contract.address, FollowedEvents(contract, [name], start))
+        key = contract.address, name
+        return self._events.setdefault(key, FollowedEvents(contract, [name], start))
+
+
+async def _quorum(seat: Seat, second: int, block: Block) -> int:
+    if second < block.time:
+        return int(await seat.governor.read("quorum", second, block=block.number))
+    supply = await seat.share.read("totalSupply", block=block.number)
+    # The quorum is rounded up.
+    return -(-supply * QUORUM_BPS // BPS)
 
 
 def _deadline(due: Waiting) -> int:

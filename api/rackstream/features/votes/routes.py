@@ -12,6 +12,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import TransactionRefused
+from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.income.reader import portfolio_page
@@ -64,12 +65,20 @@ async def votes_page(
     own = None
     if votes and voter:
         own = await read_voter(votes, parse_address(voter, "for"), reading.block.number)
+    delegated = {}
+    if votes:
+        active = (each for each in votes.proposals if each.state is ProposalState.ACTIVE)
+        for second in (reading.block.time, *(proposal.snapshot_at for proposal in active)):
+            delegated[second] = await site.get(VoteReader).delegated(
+                votes.seat, reading.block, second
+            )
     return site.page(
         "votes.html",
         reading=reading,
         cluster=await cluster_page(reading, number),
         votes=votes,
         own=own,
+        delegated=delegated,
         calls=[CallPage(call, reading.block.time, debts) for call in pending],
         max_text=messages.MAX_TEXT,
     )

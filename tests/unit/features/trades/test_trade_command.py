@@ -9,7 +9,9 @@ import click
 import pytest
 from ape import chain
 
-from rackstream.errors import ContractReverted
+import rackstream
+from rackstream.errors import ContractReverted, TransactionRefused
+from rackstream.features.trades import commands
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import TradeRefused
 from rackstream.features.trades.plans import TradePlanner
@@ -200,3 +202,28 @@ def test_trade__price_far_from_the_market__warns_before_signing(place):
 
 def test_take__dollars_as_shares__is_refused(terminal):
     assert "not dollars" in terminal.run("trade take 0x12345678 --shares '$500'").stderr
+
+
+def test_list__many_offers__shows_the_best_of_each_side(place, monkeypatch):
+    monkeypatch.setattr(commands, "OFFERS_SHOWN", 1)
+    ids = [place.post(place.ada, price_usd6=dollars * USD)[0] for dollars in (32, 31)]
+    ids.append(place.post(place.ben, is_sale=False)[0])
+    terminal = Terminal(place.folder)
+
+    best, everything = terminal.ok("trade list 1"), terminal.ok("trade list 1 --all")
+
+    assert [offer[:20] in best for offer in ids] == [False, True, True]
+    assert "Add --all to see all 3." in best
+    assert all(offer[:20] in everything for offer in ids)
+
+
+def test_buy__one_offer_is_cancelled_after_the_review__names_it(place):
+    place.post(place.ada)
+    offer_id, offer = place.post(place.cy, price_usd6=31 * USD)
+    buyer = {"account": f"TEST::{place.ben.index}", "deployments": place.folder}
+    with rackstream.connect(chain.provider.http_uri, **buyer) as platform:
+        order = platform.buy(1, shares=600)
+        place.market.cancel(offer, sender=place.cy)
+
+        with pytest.raises(TransactionRefused, match=f"Offer 0x{offer_id[:20]} was taken"):
+            order.send()

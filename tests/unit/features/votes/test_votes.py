@@ -56,6 +56,25 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     assert [authority.hasRole(role, who)[0] for who in (operator, customer)] == [False, True]
 
 
+def test_page__delegations__are_shown_against_the_quorum(
+    terminal, owned, get, holder, other_holder, issuer, operator
+):
+    def shown():
+        return text_of(get("/cluster/1/votes")[0].text).replace(" .", ".")
+
+    terminal.ok("vote delegate 1", other_holder)
+    # The sponsor has no vote.
+    owned.raised.share.invoke_transaction("delegate", issuer, sender=issuer)
+    assert "delegated now: 10. The quorum is 300. No new proposal can pass" in shown()
+    terminal.ok(f"vote propose 1 --dismiss-operator {operator}", issuer)
+    days_later(3)
+    terminal.ok("vote delegate 1", holder)
+
+    page = shown()
+    assert "delegated now: 1,010." in page
+    assert "Delegated in time 10 too few for the quorum" in page
+
+
 def _carry(terminal, keep, holder, options):
     """The largest holder proposes and votes, and the keeper executes the result."""
     proposal = proposal_in(terminal.ok(f"vote propose 1 {options}", holder))
