@@ -47,6 +47,7 @@ from rackstream.kit.processes import (
     Supervisor,
     free_ports,
     is_answering,
+    is_free,
     require_free,
     run_stopped_by_signals,
 )
@@ -100,7 +101,7 @@ class LocalSystem:
         self._running: dict[str, ServiceProcesses] = {}
         self._reporters: list[str] = []
         self._gateway: GatewayOptions | None = None
-        self._web = WebOptions(free_ports(1)[0], self._workspace.state / "documents")
+        self._web = WebOptions(_pages_port(options), self._workspace.state / "documents")
         self._branches: list[_BranchPoint] = []
         self._saved_block = ""
         self._save_at = 0.0
@@ -373,3 +374,10 @@ def _ports(options: Options) -> dict[str, int]:
     for name, port in ports.items():
         require_free(f"the {name}", port, "choose the first of three free ports with --port")
     return ports
+
+
+def _pages_port(options: Options) -> int:
+    """Prefer the port after the chain's, so that the pages keep their URL after a restart."""
+    if options.port is not None and options.port + 3 <= 65_535 and is_free(options.port + 3, HOST):
+        return options.port + 3
+    return free_ports(1)[0]
