@@ -14,6 +14,7 @@ from rackstream.chain.signer import AccountSigner, KeySigner, Submission, send_p
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import KeyRefused
 from rackstream.features.platform.plans import mint
+from rackstream.features.shares.admissions import plan_local_admissions
 from rackstream.features.shortcuts import accounts
 from rackstream.keys import well_known_key
 from rackstream.kit.cli.accounts import well_known_signer
@@ -129,7 +130,9 @@ class RolePlay:
             await asked.run.planned(plan)
 
     async def admit(self, wallet: Address) -> None:
-        admission = await accounts.plan_admission(self.platform, self.kyc_provider, wallet)
+        if await self.platform.identity.can_receive(wallet):
+            return
+        admission = await plan_local_admissions(self.platform, self.kyc_provider, [wallet])
         await self.send(self.kyc_provider.address, *admission.steps)
 
     async def top_up(self, wallet: Address, usd6: int) -> None:
