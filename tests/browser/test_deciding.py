@@ -122,11 +122,13 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         await page.goto(path)
         await check_first_screen(page, name, 300, ".head .big", ".notice h2")
     await page.goto(portfolio)
-    await check_first_screen(page, "auction-portfolio", 250, ".worth .huge", ".notice .button")
+    await check_first_screen(page, "auction-portfolio", 250, ".worth .bad", ".notice .next")
     await check_looks(page, "auction-portfolio")
 
-    coin, pay = life.system.stablecoin, page.locator(".notice .button")
-    before, label = coin.balanceOf(holder), await pay.inner_text()
+    await expect(page.locator(".notice .button")).to_have_count(0)
+    await page.click("text=See the loans")
+    coin, pay = life.system.stablecoin, page.locator("#remedies button")
+    before, notice = coin.balanceOf(holder), await page.locator(".notice.at-risk").inner_text()
     wallet.bundler = relayer.address
     wallet.requests.clear()
     await pay.click()
@@ -135,6 +137,6 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await page.click(".review .button")
     await expect(page.locator("#remedy .note")).to_contain_text("Nothing is sold.")
     await expect(page.locator(".notice.alert")).to_have_count(0)
-    assert label == f"Pay ${(before - coin.balanceOf(holder)) / USD:,.2f}"
+    assert f"${(before - coin.balanceOf(holder)) / USD:,.2f} would end the default" in notice
     assert not wallet.sent(), "one batch pays the arrears and ends the auction"
     assert not offered.facility.isInDefault()

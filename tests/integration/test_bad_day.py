@@ -48,7 +48,8 @@ def notices_of(get, terminal, console):
             f"/v1{path}/notices", path, f"{path}/notices.atom", f"{path}/notices.ics"
         )
         notices = rest.json()["notices"]
-        assert _on_page(page) == _as_page(notices)
+        # The page shows waiting money beside its Claim button instead.
+        assert _on_page(page) == _as_page(row for row in notices if row["kind"] != "money-waiting")
         assert terminal.json(f"portfolio view {wallet}")["notices"] == notices
         assert console["notices"](wallet) == notices
 

@@ -67,7 +67,6 @@ async def test_cluster__split_of_income__is_the_same_everywhere(place, site):
         assert exact > USD
         assert dollars_after(on_page, page) == pytest.approx(exact, abs=CENT)
         assert dollars_after(in_table, table) == pytest.approx(exact, abs=CENT)
-    assert f"of {dollars(dollars_after('Holders', page))} assigned to them" in page
     streamed = int((await site.get("/v1/clusters/1")).json()["streamedUsd6"])
     assert dollars_after("Streamed to holders", page) == streamed // CENT * CENT
     assert dollars_after("Distributed", page) == int(rest["receivedUsd6"]) == 70_000 * USD
@@ -122,7 +121,7 @@ async def test_portfolio__income_and_payments__are_the_same_everywhere(place, si
         return re.findall(rf'data-head="{head}">([^<]+)', html)
 
     earned, claimed = int(rest["earnedUsd6"]), int(rest["claimedUsd6"])
-    assert (cell("Earned"), cell("Claimed")) == ([dollars(earned)], [dollars(claimed)])
+    assert cell("Earned") == [dollars(earned)]
     assert f"{dollars(earned)} {dollars(claimed)}" in table
     assert sum(int(day["units"]) for one in years for day in one["earned"]["rows"]) == earned
     stated = [(paid["kind"], int(paid["units"])) for one in years for paid in one["paid"]["rows"]]

@@ -120,7 +120,7 @@ async def test_loans__lent_and_late__have_schedule_and_coverage(
     assert "Waits for the holders’ trustee and the lenders’ agent and the holders." in page
     assert "Senior &lt;b&gt;loan" in page
     lender = (await server.get(f"/portfolio/{borrowing.lender.address}")).text
-    assert "What this address lent to clusters" in lender
+    assert "Loan to the cluster" in lender
 
 
 @pytest.mark.parametrize(

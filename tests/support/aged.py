@@ -5,14 +5,12 @@
 - Rents start at the forecast, and fall 22 % a year.
 - Alice holds all three. Bob has sold his DAY. Carol has given her FIN to Dan.
 
-It starts on a 1 January, so its months do not depend on today's date. To look at its pages, run
-`python -m tests.support.aged`.
+It starts on a 1 January, so its months do not depend on today's date.
 """
 
-import signal
 from calendar import monthrange
 from collections import Counter, defaultdict
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import NamedTuple
@@ -242,16 +240,3 @@ def counted_reports():
 
     with patch.object(log_reader, "decode_log", counting):
         yield reports
-
-
-def serve():
-    with aged_platform(14) as aged, suppress(KeyboardInterrupt):
-        aged.pass_days(14)
-        aged.quote(hours=720)
-        url = aged.platform.start_pages()
-        print(f"{url}/portfolio/{aged.address(ALICE)}\n{url}/cluster/1", flush=True)
-        signal.pause()
-
-
-if __name__ == "__main__":
-    serve()

@@ -18,6 +18,7 @@ from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.trades.routes import priced_clusters
 from rackstream.features.trades.yields import PricedCluster
 from rackstream.kit.web.site import Site
+from rackstream.web.endings import Ending, read_ending
 
 
 @dataclass(frozen=True)
@@ -26,6 +27,7 @@ class Card:
 
     priced: PricedCluster
     offering: OfferingPage | None
+    ending: Ending | None
     outlook: Outlook | None
     delivery: Delivery | None
     notices: Sequence[Notice]
@@ -54,6 +56,7 @@ async def read_cards(
             offering=OfferingPage(offering, priced.cluster, reading.block.time)
             if offering
             else None,
+            ending=await read_ending(site, reading, priced.cluster.reading),
             outlook=found.outlook if found else None,
             delivery=found.delivery if found else None,
             notices=notices,

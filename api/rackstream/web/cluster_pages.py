@@ -31,6 +31,7 @@ from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.types import EPOCH_SECONDS
 from rackstream.web.cards import read_cards
+from rackstream.web.endings import read_ending
 from rackstream.web.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.history import cluster_history
 from rackstream.web.machine_hours import HOURS, ZOOMS
@@ -61,16 +62,15 @@ async def get_cluster(
         cluster_history(queries, number, zoom),
     )
     # Reads that run together share their requests to the node.
-    results, sales, prepaid = await asyncio.gather(
+    results, sales, prepaid, record = await asyncio.gather(
         parts,
         site.get(SalesCache).find(reading, number),
         site.get(PrepaidCache).read(reading.block, number),
+        site.get(HistoryReader).find(reading, number),
     )
     priced, offering, notices, protections, section, history = results
     found = priced.cluster.reading
     measured_hours = found.reports.meters.epoch - found.registered.first_epoch
-    has_record = measured_hours >= _MIN_RECORD_HOURS
-    record = await site.get(HistoryReader).find(reading, number) if has_record else None
     shown_span = Span.chosen(span, measured_hours * EPOCH_SECONDS)
     reporters = site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
@@ -79,6 +79,7 @@ async def get_cluster(
         reading=reading,
         cluster=priced.cluster,
         priced=priced,
+        ending=await read_ending(site, reading, found),
         offering=offering,
         offered=offering and OfferingPage(offering, priced.cluster, reading.block.time),
         notices=notices,
@@ -92,7 +93,7 @@ async def get_cluster(
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),
         max_mapped_gpus=reporters and MAX_GPUS,
-        has_record=has_record,
+        has_record=measured_hours >= _MIN_RECORD_HOURS,
         record=HistorySection(record, shown_span) if record and record.months else None,
         trend_bps=record and record.rent_trend_bps,
         history=history,
@@ -148,6 +149,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
         offering=offering,
         notices=await site.notices.read_many(reading, [number]),
         protections=await site.get(NoticeReader).protections(reading, number),
+        ending=await read_ending(site, reading, cluster.reading),
         sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
         parties=await site.get(PartyReader).read(reading, number, waits=False),
         section=await outlook_section(request, reading, number),

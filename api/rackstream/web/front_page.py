@@ -13,6 +13,7 @@ from rackstream.chain.views import ClusterStatus
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.reader import total
 from rackstream.features.offerings.reader.offerings import OfferingCache
+from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, site_of
 from rackstream.web.cards import read_cards
@@ -36,8 +37,10 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     clusters = await reading.clusters(after, CLUSTERS_A_PAGE)
     last = after + len(clusters)
-    newest = [] if after else await _open_offerings(site.get(OfferingCache), reading, last)
-    cards = await read_cards(site, reading, [*clusters, *newest])
+    if not after and last < reading.cluster_count:
+        clusters += await _for_sale(site.get(TradeCache), reading, last)
+        clusters += await _open_offerings(site.get(OfferingCache), reading, last)
+    cards = await read_cards(site, reading, clusters)
     paid = [amount for card in cards if (amount := card.priced.cluster.paid)]
     return {
         "cards": cards,
@@ -45,6 +48,15 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
         "before": max(after - CLUSTERS_A_PAGE, 0) if after else None,
         "after": last if last < reading.cluster_count else None,
     }
+
+
+async def _for_sale(trades: TradeCache, reading: BlockReader, after: int) -> list[ClusterReading]:
+    """Return the first live clusters with shares on offer, among those with an id above `after`."""
+    offers = (await trades.book(reading.block)).open_offers(reading.block.time)
+    offered = sorted({offer.terms.cluster_id for offer in offers if offer.terms.is_sale})
+    later = [cluster_id for cluster_id in offered if cluster_id > after][:CLUSTERS_A_PAGE]
+    clusters = (await reading.by_id(later)).values()
+    return [row for row in clusters if row.registered.status is ClusterStatus.LIVE]
 
 
 async def _open_offerings(

@@ -39,7 +39,6 @@ class ClusterHistory:
     days: Sequence[ClusterDay]
     has_lenders: bool
     chart: str
-    holders_chart: str
     hours: MachineHours | None
     collections: Sequence[Collection]
 
@@ -90,11 +89,6 @@ async def cluster_history(
         days=[day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
         has_lenders=any(day.lenders_usd6 for day in days),
         chart=charts.bars(columns, _ends(days[0].day), text),
-        holders_chart=charts.bars(
-            [{"holders": day.holders_usd6} for day in days],
-            _ends(days[0].day),
-            "Income assigned to holders by day. The Income tab has the amounts.",
-        ),
         hours=MachineHours(hours) if hours else None,
         collections=collections,
     )

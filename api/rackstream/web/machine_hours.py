@@ -63,7 +63,6 @@ class MachineHours:
             "Energy by hour in kWh, as in the table.",
             words=lambda wh: charts.brief(wh, 3),
             height=_HEIGHT,
-            is_past=True,
         )
 
     def _percentages(self, part: Callable[[ClusterFigures], int]) -> list[float | None]:
@@ -79,6 +78,4 @@ def _weekday(second: int) -> str:
 
 def _percent_chart(name: str, values: Sequence[float | None], lines: Sequence[int]) -> str:
     text = f"{name} by hour, as in the table."
-    return charts.steps(
-        values, (), text, words="{}%".format, lines=lines, height=_HEIGHT, is_past=True
-    )
+    return charts.steps(values, (), text, words="{}%".format, lines=lines, height=_HEIGHT)

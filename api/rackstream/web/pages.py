@@ -6,7 +6,6 @@ import asyncio
 from datetime import UTC, datetime
 from fractions import Fraction
 from http import HTTPStatus
-from math import ceil
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -39,7 +38,6 @@ from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.index.chain_index import ChainIndex
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.caches import in_time
-from rackstream.kit.web import charts, filters
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.service.metrics import CONTENT_TYPE
@@ -151,7 +149,6 @@ async def get_portfolio(
         owner=owner,
         portfolio=portfolio,
         ready=ready,
-        chart=_chart_of(ready),
         account=account,
         notices=notices,
         positions=positions,
@@ -233,21 +230,6 @@ async def get_readyz(request: Request) -> Response:
         return JSONResponse({"isReady": False, "failures": [error.message]}, 503)
     index = await index_status(request)
     return JSONResponse({"isReady": True, "block": reading.block.number, **index})
-
-
-def _chart_of(income: GrowingAmount) -> str:
-    """Chart the income that is yet to be paid out, by hour. Return "" if there is none."""
-    now = income.rates[0].since
-    end = income.ends_at
-    if not income.to_come:
-        return ""
-    slots = ceil((end - now) / EPOCH_SECONDS)
-    values = [
-        float(income.rate_at(now + slot * EPOCH_SECONDS)) * EPOCH_SECONDS for slot in range(slots)
-    ]
-    until = filters.moment(end, now)
-    text = f"Income already received by the hour. It falls in steps and ends at {until}."
-    return charts.steps(values, [(0, "Now"), (slots, until)], text)
 
 
 @routes.pages.get("/metrics")

@@ -62,7 +62,7 @@ class HistorySection:
         self.outages = messages.describe_outages(history.outages)
         self.rents = [period.rent_usd6 for period in self._periods if period.rent_usd6 is not None]
         self.per_share_usd6 = sum(period.per_share_usd6 for period in self._periods)
-        self.gpu_times = [period.gpu_time for period in self._periods]
+        self.recent = [day.gpu_time for day in history.days]
 
     def rent_chart(self) -> str:
         columns = [{"busy3": period.rent_usd6 or 0} for period in self._periods]
@@ -73,9 +73,10 @@ class HistorySection:
         columns = [{"holders": period.per_share_usd6} for period in self._periods]
         return charts.bars(columns, self.labels, self._text("Income per share"), height=110)
 
-    def availability_chart(self) -> str:
-        values = [gpu_time.availability_bps for gpu_time in self.gpu_times]
-        return charts.availability(values, self.labels, self._text("Availability"))
+    def time_chart(self) -> str:
+        gpu_times = (period.gpu_time for period in self._periods)
+        values = [(time.availability_bps, time.utilisation_bps or 0) for time in gpu_times]
+        return charts.gpu_time(values, self.labels, self._text("Busy, idle and lost GPU time"))
 
     def _text(self, name: str) -> str:
         return f"{name} by {self.span.unit}, as in the table."

@@ -178,7 +178,6 @@ def _loan(page: LoanPage, warnings: list[str]) -> ClusterLoan:
         state,
         loan=reading.address,
         is_open=page.is_open,
-        paid_usd6=page.paid_usd6,
         schedule=page.instalments,
         warnings=warnings,
     )

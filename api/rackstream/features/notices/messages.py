@@ -233,15 +233,13 @@ def warn_loans(reading: LoansReading, waiting: Waiting) -> Iterator[Notice]:
                 f"Loan {rank} is in default: lenders can force a sale, and holders may get nothing."
             )
             remedy = (
-                f"{dollars(usd6)} would end the default for a day. Anybody can pay it, but does not"
-                " get it back."
+                f"{dollars(usd6)} would end the default for a day. Nobody has to pay this, and"
+                " it is not paid back."
             )
-            command = f"rackstream loan repay {cluster_id} --loan {rank} --amount {usd6 // UNIT}"
-            pay = Action(f"Pay {dollars(usd6)}", action.path, command, f"cure/{rank}")
             if move:
                 remedy = describe_own_cure(usd6)
             text = " ".join(filter(None, [danger, own_money, remedy]))
-            yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, move or pay, since=ends, key=key)
+            yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, move or action, since=ends, key=key)
         elif loan.late_days:
             text = (
                 f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"
@@ -338,6 +336,11 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
     ends = sale.lot.ends_at if stage is Stage.BIDDING else None
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
     outcome = f"and the leading bid of {bid} would leave holders {per_share}"
+    if kept_usd6 := sale.prepaid.unearned_usd6 - sale.prepaid.refundable_usd6:
+        most = dollars(kept_usd6 * UNIT // (supply or 1))
+        outcome += (
+            f", plus up to {most} from the {dollars(kept_usd6)} of prepaid revenue that stays"
+        )
     if sale.is_below_floor:
         outcome = f"but needs a bid of {at_least(floor)}, the floor, and only {bid} is bid"
     text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."

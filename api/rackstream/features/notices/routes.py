@@ -3,6 +3,7 @@ display them."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -10,7 +11,7 @@ from fastapi import Request
 
 from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.features.notices.notice import marks
+from rackstream.features.notices.notice import ALERT, Kind, Notice, marks
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.schemas import (
     NoticesAnswer,
@@ -21,7 +22,21 @@ from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 
-routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
+_NOT_PAYING: Final = (Kind.LATE_LOAN, Kind.OUTAGE, Kind.UNPAID_HOURS)
+
+
+def _select_at_risk(notices: Iterable[Notice]) -> list[Notice]:
+    """Select the notices that pages show in red, because money is at risk now."""
+    return [
+        notice
+        for notice in notices
+        if notice.kind in _NOT_PAYING or (notice.severity is ALERT and notice.kind is not Kind.SOLD)
+    ]
+
+
+routes: Final = Routes(
+    Path(__file__).parent, "clusters", {"marks": marks, "select_at_risk": _select_at_risk}
+)
 
 
 @routes.api("/v1/clusters/{id}/notices", "List a cluster's notices", 404)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
@@ -33,8 +34,13 @@ class Term(NamedTuple):
     name: str
     text: str
 
+    @property
+    def title(self) -> str:
+        """The name without a promise's number. Each party sees only some of the promises."""
+        return re.sub(r"^\d+\. ", "", self.name)
+
     def __str__(self) -> str:
-        return f"{self.name}: {self.text}"
+        return f"{self.title}: {self.text}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -119,6 +119,7 @@ class WalletNotices:
             if key in invested or notice.kind in _FOR_LESSEES
             if key in held or notice.kind not in _FOR_HOLDERS
         ]
+        found = list(_for_lender(found, account))
         votes = {ClusterId(notice.cluster_id or 0) for notice in found if notice.kind is Kind.VOTE}
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
         for sale in account.sales:
@@ -205,7 +206,8 @@ def _for_voter(
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
         if notice.kind is Kind.VOTE and notice.key not in asked | pending:
-            yield replace(notice, severity=INFO)
+            action = notice.action._replace(label="See the proposal")
+            yield replace(notice, severity=INFO, action=action)
         elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
             hint = "Shares in your loan wallet count only if you repay and release them first."
             yield replace(notice, text=f"{notice.text} {hint}")
@@ -288,6 +290,20 @@ def _warn_leases(account: AccountReading, orders: Sequence[Order]) -> Iterator[N
         yield Notice(kind, ALERT, lease.cluster_id, text, action, deadline=at, key=lease.lease_id)
 
 
+def _for_lender(notices: Sequence[Notice], account: AccountReading) -> Iterator[Notice]:
+    """In a default, point an unpaid lender to the auction, unless the cluster has money waiting."""
+    unpaid = {loan.cluster_id for loan in account.loans if loan.owed_usd6}
+    auctioned = {notice.cluster_id for notice in notices if notice.kind is Kind.AUCTION}
+    for notice in notices:
+        cluster_id = notice.cluster_id
+        action = notice.action
+        is_unremedied = notice.kind is Kind.DEFAULT and not action.wallet_route
+        if is_unremedied and cluster_id in unpaid - auctioned:
+            command = f"rackstream auction enforce {cluster_id} --amount DOLLARS"
+            action = Action("Force a sale", f"/cluster/{cluster_id}/auction", command)
+        yield replace(notice, action=action)
+
+
 def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:
     if not attestation:
         return
@@ -298,7 +314,7 @@ def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notic
             f"Your admission as an investor {verb} on {utc(ends)}:"
             " without it you keep your shares and income, but cannot buy, lend or borrow."
         )
-        action = Action("Renew it", "/ready", "rackstream profile view")
+        action = Action("Renew it", "/ready", "rackstream investor apply")
         deadline = ends if now < ends else None
         yield Notice(Kind.ADMISSION, WARNING, None, text, action, deadline=deadline, key=ends)
 

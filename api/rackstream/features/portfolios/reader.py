@@ -287,7 +287,7 @@ class PortfolioReader:
             return _retired(cluster, sheet, account)
         sale = await self.accounts.notices.sale(reading.block, cluster_id)
         leading_bid = sale.winning_division(reading.block.time) if sale else None
-        if loans and any(loan.is_in_default for loan in loans.loans):
+        if loans and loans.is_in_default:
             usd6 = first_floor_up(loans.value_usd6, loans.hardware.price_paid_usd6)
             if sale:
                 usd6 = sale.bids[0].amount_usd6 if leading_bid else sale.floor_usd6 or usd6

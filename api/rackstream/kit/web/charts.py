@@ -103,7 +103,6 @@ def steps(
     words: Callable[[int], str] = _in_dollars,
     lines: Sequence[int] = (),
     height: int = 96,
-    is_past: bool = False,
 ) -> str:
     """Draw a step chart, with one step for each value. A value of None leaves a gap.
 
@@ -111,7 +110,6 @@ def steps(
     defaults to round numbers from zero. The function `words` formats these values.
     """
     lines = lines or _round_values(max(value or 0 for value in values))
-    modifier = "" if is_past else " later"
     paths = ""
     known = [(slot, value) for slot, value in enumerate(values) if value is not None]
     # Group the points between gaps: within a run, slot minus index is constant.
@@ -120,8 +118,8 @@ def steps(
         first, start = points[0]
         line = "".join(f"V{level:.2f}H{slot + 1}" for slot, level in points)
         paths += (
-            f'<path class="area{modifier}" d="M{first} {height}{line}V{height}Z"/>'
-            f'<path class="line{modifier}" d="M{first} {start:.2f}{line}"/>'
+            f'<path class="area" d="M{first} {height}{line}V{height}Z"/>'
+            f'<path class="line" d="M{first} {start:.2f}{line}"/>'
         )
     axis = "".join(
         f'<text class="label{_edge(is_first=slot == 0, is_last=slot == len(values))}"'
@@ -157,10 +155,13 @@ def bars(
     return _plot(height, text, lines, _in_dollars, body)
 
 
-def availability(values_bps: Sequence[int | None], labels: Sequence[str], text: str) -> str:
-    """Draw a full bar for each measured period, with its downtime in the warning colour."""
-    height = 60
-    columns = [{} if bps is None else {"lost": BPS - bps, "busy1": bps} for bps in values_bps]
+def gpu_time(values_bps: Sequence[tuple[int | None, int]], labels: Sequence[str], text: str) -> str:
+    """Draw a full bar for each measured period, from its availability and utilisation."""
+    height = 110
+    columns = [
+        {} if up is None else {"lost": BPS - up, "busy0": up - busy, "busy3": busy}
+        for up, busy in values_bps
+    ]
     body = _stacks(columns, BPS, height) + _column_labels(labels, height)
     return _plot(height, text, (0, 100), "{}%".format, body)
 

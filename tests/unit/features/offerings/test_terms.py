@@ -32,11 +32,11 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
 
     assert viewed["terms"] == terms
     for term in terms:
-        # The page does not number the promises.
+        # Only JSON numbers the promises.
         name = term["name"].lstrip("0123456789. ")
         written = text_of(filters.sentence(f"{name} {term['text']}"))
         assert written in page[: page.rindex("Subscribe")]
-        assert asked.stderr.count(f"{term['name']}: {term['text']}") == 1
+        assert asked.stderr.count(f"{name}: {term['text']}") == 1
     assert "only with the holders’ approval" in wallet.json()["text"]
     texts = {term["name"]: term["text"] for term in terms}
     for name, words in (

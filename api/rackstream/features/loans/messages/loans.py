@@ -74,11 +74,6 @@ class LoanPage:
             return f"{text}, plus {dollars(difference)} {origin}"
         return f"{text}, less {dollars(-difference)} already paid" if difference else text
 
-    @property
-    def paid_usd6(self) -> int:
-        """The total paid to the lenders so far, by the waterfall and by others."""
-        return self.reading.assigned_usd6 + self.reading.state.repaid_usd6
-
 
 def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     """Yield lines that describe a loan: its name and address, then its terms, indented."""

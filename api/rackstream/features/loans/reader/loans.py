@@ -73,6 +73,15 @@ class LoanReading:
         return self.debt_usd6 if self.state.is_swept else self.arrears_usd6
 
     @property
+    def paid_usd6(self) -> int:
+        """The total paid to the lenders so far, by the waterfall and by others."""
+        return self.assigned_usd6 + self.state.repaid_usd6
+
+    @property
+    def unpaid_principal_usd6(self) -> int:
+        return min(self.state.principal_usd6, self.debt_usd6)
+
+    @property
     def late_days(self) -> int:
         """How late the loan is, in whole days. Less than a day is normal: interest falls due every
         second, but is paid only when income is distributed."""
@@ -141,6 +150,10 @@ class LoansReading:
         if self.omits_distributions:
             return "unknown: the node omits events"
         return "known a day after repayment begins"
+
+    @property
+    def is_in_default(self) -> bool:
+        return any(loan.is_in_default for loan in self.loans)
 
     @property
     def overdue_usd6(self) -> int:

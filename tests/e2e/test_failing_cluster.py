@@ -1,0 +1,154 @@
+"""Portfolio, returns, statement and pages agree on the platform of `rackstream local --aged`.
+
+The tests follow its story in order, from Dune's default to its sale at a loss.
+"""
+
+from datetime import UTC, datetime
+
+import httpx
+import pytest
+
+import rackstream
+from rackstream.dev.local_platform.aged import DEALER, HOLDER, LENDER, live_a_year
+from rackstream.formatting import cents, dollars
+from tests.support.aged_visitor import Visitor
+
+pytestmark = pytest.mark.timeout(1_800)
+
+USD = 10**6
+DUNE = 4
+
+
+@pytest.fixture(scope="module")
+def platform():
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        yield platform
+
+
+@pytest.fixture(scope="module")
+def story(platform):
+    chapters = live_a_year(platform)
+    next(line for line in chapters if "in default" in line)
+    return chapters
+
+
+@pytest.fixture(scope="module")
+def visitor(platform, story):
+    with httpx.Client(base_url=platform.start_pages(), timeout=120) as http:
+        yield Visitor(platform, http)
+
+
+def in_dune(platform, who):
+    """An account's position, which must agree with its row of `returns`."""
+    (position,) = (row for row in platform.portfolio(who).positions if row.cluster_id == DUNE)
+    (row,) = platform.returns(DUNE, owner=who).rows
+    assert row.received_usd6 == position.income_usd6 + position.returned_usd6
+    assert (row.is_in_default, row.lost_usd6) == (position.is_in_default, position.lost_usd6)
+    return position, row
+
+
+def statement_of(platform, who):
+    year = datetime.now(UTC).year
+    return platform.statement(who, first_day=f"{year - 1}-01-01", last_day=f"{year + 2}-12-31")
+
+
+def paid_by_dune(platform, kind):
+    rows = statement_of(platform, LENDER).paid.rows
+    return sum(row["usd"] for row in rows if (row["cluster"], row["kind"]) == (DUNE, kind)) * USD
+
+
+def portfolio_page(platform, visitor, who, part):
+    visitor.rest("/clusters/1/holders")
+    return visitor.page(f"/portfolio/{platform.as_account(who).address}", part)
+
+
+def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(platform, visitor):
+    platform.claim(LENDER).send()
+    (loan,) = platform.loans(DUNE).loans
+    lent, row = in_dune(platform, LENDER)
+
+    assert lent.is_in_default
+    assert lent.returned_usd6 == pytest.approx(150_000 * USD - loan.principal_usd6, abs=2)
+    assert lent.income_usd6 == paid_by_dune(platform, "loan interest")
+    # The floor is three quarters of $240,000, after 300 of the hardware's 730 days.
+    assert row.value_usd6 == pytest.approx(180_000 * USD * 430 / 730, rel=0.002)
+    assert in_dune(platform, HOLDER)[1].value_usd6 == 0
+    for who, action in (HOLDER, "See the loans"), (LENDER, "Force a sale"):
+        page = portfolio_page(platform, visitor, who, action)
+        assert "Dune: in default" in page
+        assert "Pay $" not in page
+    visitor.page("/cluster/4/loans", "Pay the shortfall")
+    visitor.page("/", "overdue to lenders")
+
+
+def test_gain__defaulted_loan_is_sent_away__keeps_its_loss(platform, story):
+    (loan,) = platform.loans(DUNE).loans
+    erc20 = platform.web3.eth.contract(loan.loan, abi=platform.contract("Stablecoin").abi)
+    lender, dealer = (platform.as_account(who).address for who in (LENDER, DEALER))
+    position, row = in_dune(platform, LENDER)
+
+    for sender, receiver in (lender, dealer), (dealer, lender):
+        erc20.functions.transfer(receiver, 50_000 * USD).transact({"from": sender})
+        moved, moved_row = in_dune(platform, LENDER)
+        assert moved.current_gain_usd6 == pytest.approx(position.current_gain_usd6, abs=USD)
+        assert moved_row.irr_bps == pytest.approx(row.irr_bps, abs=1)
+
+
+def test_return__odd_bids_transfers_and_a_gift__stays(platform, story):
+    holder = platform.as_account(HOLDER)
+    dealer = platform.as_account(DEALER)
+    platform.fund(DEALER, 200_000)
+    before = holder.portfolio()
+
+    for order in (
+        lambda: dealer.buy("AUR", 1_000, price=8),
+        lambda: dealer.buy("BOR", 100, price=1_000),
+        lambda: holder.transfer("AUR", DEALER, 10),
+        lambda: dealer.transfer("AUR", HOLDER, 10),
+        lambda: dealer.transfer("CIR", HOLDER, 0.2),
+    ):
+        order().send()
+        after = holder.portfolio()
+        gain_usd6 = after.total.current_gain_usd6
+        assert gain_usd6 == pytest.approx(before.total.current_gain_usd6, abs=USD)
+        assert after.annual_return.irr_bps == pytest.approx(before.annual_return.irr_bps, abs=1)
+    assert after.total.bid_usd6 == 100_800 * USD
+
+
+def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
+    before = platform.portfolio(HOLDER)
+    platform.fund(DEALER, 4_000)
+    terms = "--dollars 4000 --limit 50 --rate-bps 1000 --notice-days 30"
+    visitor.command(f"share-loan offer AUR {terms} --account {DEALER} --yes")
+    visitor.command(f"share-loan admit AUR --borrower {HOLDER} --yes")
+    platform.as_account(HOLDER).borrow(platform.share_loans("AUR").offers[0], 4_000).send()
+
+    after = platform.portfolio(HOLDER)
+    assert after.total.paid_back_bps == pytest.approx(before.total.paid_back_bps, abs=1)
+    per_day_usd6 = after.valuation.income_per_day_usd6
+    assert per_day_usd6 == pytest.approx(before.valuation.income_per_day_usd6, rel=0.01)
+    platform.simulate(["AUR", "BOR", "CIR", "DUN"], 1, rent=0)
+    statement = platform.statement(HOLDER)
+    assert "collateral" in {row["source"] for row in statement.earned.rows}
+    year = f"Income in {statement.year} {dollars(statement.earned.usd6)}"
+    assert "Invested $32,000.00" in portfolio_page(platform, visitor, HOLDER, year)
+
+
+def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story, visitor):
+    list(story)
+    (loan,) = platform.loans(DUNE).loans
+    coin = platform.contract("Stablecoin")
+    route = {"from": loan.loan, "to": platform.as_account(LENDER).address}
+    received = sum(log.args.value for log in coin.events.Transfer.get_logs(route, from_block=1))
+    lent, _ = in_dune(platform, LENDER)
+
+    assert lent.lost_usd6 == loan.principal_usd6 == statement_of(platform, LENDER).losses.usd6
+    assert lent.income_usd6 == paid_by_dune(platform, "loan interest")
+    assert lent.returned_usd6 == paid_by_dune(platform, "loan principal")
+    assert lent.current_gain_usd6 == pytest.approx(received - 150_000 * USD, abs=USD)
+    held, _ = in_dune(platform, HOLDER)
+    assert held.lost_usd6 == 2_000 * USD == statement_of(platform, HOLDER).losses.usd6
+    portfolio_page(platform, visitor, LENDER, f"{cents(lent.lost_usd6)} of the principal")
+    for path in "/", "/cluster/4", "/cluster/4/loans":
+        page = visitor.page(path, f"Lenders lost ${150_000 - round(received / USD):,}")
+        assert "if repaid" not in page
