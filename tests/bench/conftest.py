@@ -29,6 +29,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=1.0,
         help="part of a million samples and 100,000 transfers (default: 1)",
     )
+    parser.getgroup("bench of a crowd").addoption(
+        "--holders", type=int, default=10_000, help="also runs a tenth of them (default: 10000)"
+    )
     ingest = parser.getgroup("bench of ingestion")
     ingest.addoption(
         "--gpus",

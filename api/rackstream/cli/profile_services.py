@@ -53,7 +53,8 @@ def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[s
             rest += _reporter_flags(connection, rest)
         if service == "client" and isinstance(account, str):
             keywords = _client_key(account)
-    if service == "statement" and isinstance(account, str) and not _has_flag(rest, "--holder"):
+    names_holder = _has_flag(rest, "--holder") or _has_flag(rest, "--all-holders")
+    if service == "statement" and isinstance(account, str) and not names_holder:
         rest += ["--holder", find_signer(account).address]
     return rest, keywords
 

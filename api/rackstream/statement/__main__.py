@@ -8,29 +8,42 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from rackstream.chain import deployments
+from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.features.portfolios.rate_file import find_rates
-from rackstream.formatting import exact_dollars
+from rackstream.formatting import counted, exact_dollars
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import StatementSettings
+from rackstream.statement.all_holders import SUMMARY, Export
 from rackstream.statement.files import KINDS, kind_of, write, write_json
-from rackstream.statement.income_statement import IncomeStatement, Period, parse_period
+from rackstream.statement.income_statement import IncomeStatement, parse_period
 from rackstream.statement.reader import StatementReader
-from rackstream.types import Address
+
+_Result = TypeVar("_Result")
 
 
 def main() -> int:
     redact_libraries()
     parser = service_parser("statement", StatementSettings)
-    parser.add_argument("--holder", required=True, help="the account's address")
+    whose = parser.add_mutually_exclusive_group(required=True)
+    whose.add_argument("--holder", help="the account's address")
+    whose.add_argument(
+        "--all-holders", action="store_true", help="write all statements into the folder --out"
+    )
+    parser.add_argument(
+        "--in-cluster", type=int, metavar="CLUSTER", help="limit --all-holders to this cluster id"
+    )
     parser.add_argument("--year", type=int, help="calendar year")
     parser.add_argument("--from", dest="first", metavar="DATE", help="first day, instead of --year")
     parser.add_argument("--to", dest="last", metavar="DATE", help="last day, such as 2028-04-05")
@@ -45,15 +58,33 @@ def main() -> int:
     )
     parser.add_argument("--layout", default="", help="how to read --rates; see docs/files.md")
     arguments = parser.parse_args()
+    if arguments.in_cluster is not None and not arguments.all_holders:
+        parser.error("--in-cluster needs --all-holders")
     settings = load_settings(parser, StatementSettings)
     try:
-        holder = parse_address(arguments.holder, "holder")
         period = parse_period(arguments.year, arguments.first, arguments.last, arguments.zone)
         out: Path | None = arguments.out
-        kind = arguments.format or ("xlsx" if out is None else kind_of(out))
         rates = find_rates(arguments.currency, arguments.rates or (), arguments.layout)
-        statement = replace(asyncio.run(_read(settings, holder, period)), rates=rates)
-        _write(statement, kind, out)
+        if arguments.all_holders:
+            export = Export(
+                period=period,
+                cluster_id=arguments.in_cluster,
+                folder=out or Path(f"statements-{period.name.replace(' ', '-')}"),
+                kind=arguments.format or "xlsx",
+                rates=rates,
+                say=partial(print, file=sys.stderr),
+            )
+            count = asyncio.run(_connected(settings, BatchingClient, export.write))
+            print(f"{counted(count, 'statement')} and {SUMMARY} written to {export.folder}")
+        else:
+            holder = parse_address(arguments.holder, "holder")
+            kind = arguments.format or ("xlsx" if out is None else kind_of(out))
+            reading = _connected(
+                settings,
+                ChainClient,
+                lambda platform: StatementReader(platform).read(holder, period),
+            )
+            _write(replace(asyncio.run(reading), rates=rates), kind, out)
     except (RackstreamError, OSError) as error:
         is_usage = isinstance(error, ConfigurationError | InvalidInput)
         print(f"{parser.prog}: {error}", file=sys.stderr)
@@ -61,12 +92,16 @@ def main() -> int:
     return 0
 
 
-async def _read(settings: StatementSettings, holder: Address, period: Period) -> IncomeStatement:
+async def _connected(
+    settings: StatementSettings,
+    new_client: type[ChainClient],
+    work: Callable[[Platform], Awaitable[_Result]],
+) -> _Result:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
-    client = ChainClient(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
+    client = new_client(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
     try:
         await client.connect()
-        return await StatementReader(Platform(client, deployment)).read(holder, period)
+        return await work(Platform(client, deployment))
     finally:
         await client.close()
 

@@ -281,9 +281,10 @@ def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[Row]) -> None
         for number, name in enumerate(columns, 1):
             width = _WIDTHS.get(name, max(len(_TITLES[name]) + 4, 12))
             sheet.column_dimensions[get_column_letter(number)].width = width
-    for row in rows:
-        sheet.append([_cell(value) for value in row])
-        for cell in sheet[sheet.max_row]:
+    # Count the rows here: `sheet.max_row` looks at every cell.
+    for line, row in enumerate(rows, 2 if columns else 1):
+        for column, value in enumerate(row, 1):
+            cell = sheet.cell(line, column, _cell(value))
             if isinstance(cell.value, str):
                 # Otherwise a text that begins with = would be a formula.
                 cell.data_type = "s"

@@ -11,6 +11,7 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LoanReader, read_lent
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.portfolios.holdings.lending import LendingReader
+from rackstream.kit.caches import cached
 from rackstream.statement.income_statement import PaymentKind, Payout, Period, Share
 from rackstream.types import Address, ClusterId, Digest
 
@@ -29,13 +30,27 @@ class LoanPayouts:
     async def of(self, wallets: Collection[Address], period: Period) -> AsyncIterator[list[Payout]]:
         """Yield the period's payments to these wallets, one list for each loan and wallet. Raises
         MissingEvents."""
-        for cluster_id in await self._offerings.offered(self._to):
-            for facility in await self._facilities(cluster_id):
-                for wallet in sorted(wallets):
-                    claimed = await facility.claimed_usd6(wallet, block=self._to)
-                    if claimed or await facility.balance_of(wallet, block=self._to):
-                        loan = Share(cluster_id, await facility.read("symbol"), facility.address)
-                        yield await self._payouts(loan, wallet, period)
+        for cluster_id, facility in await self._all_facilities():
+            for wallet in sorted(wallets):
+                claimed = await facility.claimed_usd6(wallet, block=self._to)
+                if claimed or await facility.balance_of(wallet, block=self._to):
+                    loan = Share(cluster_id, await facility.read("symbol"), facility.address)
+                    yield await self._payouts(loan, wallet, period)
+
+    async def lenders(self) -> set[Address]:
+        """Find everybody who ever held a part of a loan."""
+        found = set[Address]()
+        for _, facility in await self._all_facilities():
+            found.update(await self._lendings.lenders(facility.address, self._block))
+        return found
+
+    @cached(1)
+    async def _all_facilities(self) -> list[tuple[ClusterId, Facility]]:
+        return [
+            (cluster_id, facility)
+            for cluster_id in await self._offerings.offered(self._to)
+            for facility in await self._facilities(cluster_id)
+        ]
 
     async def _facilities(self, cluster_id: ClusterId) -> tuple[Facility, ...]:
         try:

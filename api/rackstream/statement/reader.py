@@ -12,7 +12,9 @@ All contract state is read as of one block, so no archive node is needed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
@@ -23,14 +25,15 @@ from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
+from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS
 from rackstream.features.history.books import Dated
-from rackstream.features.offerings.contract import Offering
-from rackstream.features.portfolios.earnings import ShareLedger
+from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger
 from rackstream.features.portfolios.holdings.movements import Movement, movements_of
 from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
+from rackstream.kit.caches import cached
 from rackstream.statement.balances import balance_of, month_totals, transfers_of
 from rackstream.statement.income_statement import (
     Balance,
@@ -45,20 +48,19 @@ from rackstream.statement.income_statement import (
     days_of,
 )
 from rackstream.statement.loans import LoanPayouts
-from rackstream.statement.losses import read_losses
+from rackstream.statement.losses import LossReader
 from rackstream.statement.share_loans import ShareLoanPayments
 from rackstream.types import Address, ClusterId, Digest
 
 _PARALLEL: Final = 8
 
+_Payment = tuple[DecodedEvent, PaymentKind, Address]
+"""The event of a payment, its kind, and its recipient."""
 
-class StatementReader(EventReader):
+
+class StatementReader:
     def __init__(self, platform: Platform) -> None:
-        super().__init__(platform.client)
         self._platform = platform
-        self._registry = platform.registry
-        self._market = platform.find(ShareMarket)
-        self._start = platform.block_of("ClusterRegistry")
 
     async def read(self, holder: Address, period: Period) -> IncomeStatement:
         """Read a holder's statement for a period, as of the newest block.
@@ -69,104 +71,139 @@ class StatementReader(EventReader):
             MissingEvents: The node's events do not add up to the contracts' figures.
             Unavailable, ChainError: A request to the node failed.
         """
-        to = await self._client.block()
-        shares = await self._shares_of(holder, to)
-        wallets = {holder}
-        earned = list[EarnedDay]()
+        books = PeriodBooks(self._platform, period, await self._platform.client.block())
+        return await books.finish(await books.draft(holder, await books.shares_of(holder)))
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """A statement that lacks only its daily income, which is large and needs no contract state."""
+
+    statement: IncomeStatement
+    holdings: Mapping[Share, HolderWallets]
+
+
+class PeriodBooks(EventReader):
+    """Reads statements for one period at the block `to`. All holders share the events that it
+    reads. Its methods raise the errors of `StatementReader.read`."""
+
+    def __init__(self, platform: Platform, period: Period, to: Block) -> None:
+        super().__init__(platform.client)
+        self._platform = platform
+        self._period = period
+        self._to = to
+        self._start = platform.block_of("ClusterRegistry")
+        self._midnights = [period.begin_of(day) for day in period.days()]
+        portfolios = PortfolioReader(platform)
+        self._accounts = portfolios.accounts
+        self._losses = LossReader(portfolios, to, period)
+        self.lent = LoanPayouts(platform, to)
+        self.pledged = None
+        if platform.find(ShareLoans):
+            self.pledged = ShareLoanPayments(platform, period, to.number)
+
+    async def draft(
+        self, holder: Address, shares: Sequence[Share], lenders: set[Address] | None = None
+    ) -> Draft:
+        """Read and check the figures of a holder of `shares`. If all `lenders` are known, other
+        wallets' loans are not looked for."""
+        period = self._period
+        to = self._to
+        holdings = {share: await (await self.ledger(share)).wallets_of(holder) for share in shares}
+        wallets = {holder}.union(*(held.own for held in holdings.values()))
         paid = list[Payout]()
-        loan_wallets = list[Address]()
         interest = list[Payout]()
         transfers = list[Transfer]()
         balances = list[Balance]()
-        portfolios = PortfolioReader(self._platform)
-        accounts = portfolios.accounts
-        pledged = None
-        if self._platform.deployment.find(ShareLoans.ABI) is not None:
-            pledged = ShareLoanPayments(self._platform, period, to.number)
-        for share in shares:
-            contract = ClusterShare(self._client, share.address)
-            ledger = await ShareLedger.read(self._platform, share.cluster_id, contract, to)
-            events = ledger.events
-            held = await ledger.wallets_of(holder)
-            wallets |= held.own
-            loan_wallets += held.loans
-            midnights = [period.begin_of(day) for day in period.days()]
-            totals_by_source = await ledger.earned(held, midnights)
-            for source, sums in totals_by_source.items():
-                earned += days_of(period, share, source, sums)
-            payouts = await self._payments(share, held.family, events, period, to)
+        for share, held in holdings.items():
+            ledger = await self.ledger(share)
+            at_ends = await ledger.earned(held, [self._midnights[0], self._midnights[-1]])
+            events = ledger.events_of(held.family)
+            payouts = await self._payments(share, held.family, events)
             paid += (payout for payout in payouts if period.contains(int(payout.at.timestamp())))
-            trades = [
-                entry
-                for wallet in held.own
-                for entry in await accounts.entries(to, wallet)
-                if entry.cluster_id == share.cluster_id
-            ]
-            movements = await self._movements(contract, held.family, events, trades=trades, to=to)
+            movements = await self._movements(share, held, events)
             transfers += transfers_of(period, share, movements)
             if period.seconds.start <= to.time:
                 balance = balance_of(
-                    period,
-                    share,
-                    movements=movements,
-                    payouts=payouts,
-                    earned=totals_by_source.values(),
+                    period, share, movements=movements, payouts=payouts, earned=at_ends.values()
                 )
                 balances.append(balance)
             for loan in held.loans.values():
-                assert pledged is not None, "it has found the loan"
-                sales, charged = await pledged.read_borrower(loan)
+                assert self.pledged is not None, "it has found the loan"
+                sales, charged = await self.pledged.read_borrower(loan)
                 paid += sales
                 interest += charged
-        loans = list[list[Payout]]()
-        if self._platform.deployment.find(Offering.ABI) is not None:
-            lent = LoanPayouts(self._platform, to)
-            loans = [payouts async for payouts in lent.of(wallets, period)]
-        if pledged is not None:
-            received = [await pledged.read_lender(wallet) for wallet in sorted(wallets)]
-            loans += (payouts for payouts in received if payouts is not None)
-        entries = [row for wallet in sorted(wallets) for row in await accounts.entries(to, wallet)]
+        loans = await self._loan_payouts(wallets if lenders is None else wallets & lenders)
+        entries = await self._entries(wallets)
         if not shares and not loans and not entries:
             raise NotFound(f"{holder} never had shares or income here", value=holder)
         paid += (payout for payouts in loans for payout in payouts)
-        symbols = {
-            cluster_id: await (await self._platform.share(cluster_id)).symbol()
-            for cluster_id in {entry.cluster_id for entry in entries}
-        }
-        return IncomeStatement(
+        statement = IncomeStatement(
             holder=holder,
             wallets=sorted(wallets, key=lambda wallet: (wallet != holder, wallet)),
             year=period.first.year,
             days=(period.first, period.last),
             transfers=sorted(transfers, key=lambda transfer: transfer.movement.time),
             balances=balances,
-            months=month_totals(earned, paid),
-            losses=await read_losses(portfolios, to, holder, period),
+            losses=await self._losses.of(holder),
             zone=period.zone.key,
             chain_id=self._platform.chain_id,
             block=to.number,
             block_at=period.time(to.time),
-            earned=sorted(earned, key=lambda day: (day.day, day.share.cluster_id)),
+            earned=(),
             paid=sorted(paid, key=lambda payout: payout.at),
-            loan_wallets=loan_wallets,
+            loan_wallets=[wallet for held in holdings.values() for wallet in held.loans],
             interest_paid=sorted(interest, key=lambda payout: payout.at),
             trades=[
-                Trade(period.time(entry.time), entry, symbols[entry.cluster_id])
+                Trade(period.time(entry.time), entry, (await self.share(entry.cluster_id)).symbol)
                 for entry in sorted(entries, key=lambda entry: entry.time)
                 if period.contains(entry.time)
             ],
         )
+        return Draft(statement, holdings)
+
+    async def finish(self, draft: Draft) -> IncomeStatement:
+        earned = list[EarnedDay]()
+        for share, held in draft.holdings.items():
+            ledger = await self.ledger(share)
+            for source, sums in (await ledger.earned_again(held, self._midnights)).items():
+                earned += days_of(self._period, share, source, sums) if any(sums) else ()
+        return replace(
+            draft.statement,
+            earned=sorted(earned, key=lambda day: (day.day, day.share.cluster_id)),
+            months=month_totals(earned, draft.statement.paid),
+        )
+
+    @cached(MAX_CLUSTERS)
+    async def share(self, cluster_id: ClusterId) -> Share:
+        contract = await self._platform.share(cluster_id)
+        return Share(cluster_id, await contract.symbol(), contract.address)
+
+    @cached(MAX_CLUSTERS)
+    async def ledger(self, share: Share) -> ShareLedger:
+        contract = ClusterShare(self._client, share.address)
+        return await ShareLedger.read(self._platform, share.cluster_id, contract, self._to)
+
+    async def _entries(self, wallets: set[Address]) -> list[LedgerEntry]:
+        read = self._accounts.entries
+        return [entry for wallet in sorted(wallets) for entry in await read(self._to, wallet)]
+
+    async def _loan_payouts(self, wallets: set[Address]) -> list[list[Payout]]:
+        """List what these wallets received as lenders. The result is empty if none has lent."""
+        loans = [payouts async for payouts in self.lent.of(wallets, self._period)]
+        if self.pledged is not None:
+            received = [await self.pledged.read_lender(wallet) for wallet in sorted(wallets)]
+            loans += (payouts for payouts in received if payouts is not None)
+        return loans
 
     async def _movements(
-        self,
-        share: ClusterShare,
-        family: set[Address],
-        events: Iterable[DecodedEvent],
-        *,
-        trades: Sequence[LedgerEntry],
-        to: Block,
+        self, share: Share, wallets: HolderWallets, events: Iterable[DecodedEvent]
     ) -> list[Movement]:
         """List all changes of the holder's shares. Raises MissingEvents."""
+        family = wallets.family
+        contract = ClusterShare(self._client, share.address)
+        entries = await self._entries(wallets.own)
+        trades = [entry for entry in entries if entry.cluster_id == share.cluster_id]
         own = [
             Dated(await self._time_of(event), event)
             for event in events
@@ -174,24 +211,29 @@ class StatementReader(EventReader):
         ]
         movements = list(movements_of(family, own, trades))
         moved = sum(movement.units for movement in movements)
-        held = sum([await share.balance_of(wallet, block=to.number) for wallet in family])
+        held = sum([await contract.balance_of(wallet, block=self._to.number) for wallet in family])
         if moved != held:
             raise totals.MissingEvents(f"share {share.address}", "shares", moved, held)
         return movements
 
-    async def _shares_of(self, holder: Address, to: Block) -> list[Share]:
-        """Find the share tokens that the holder ever held, or from which it was assigned income."""
-        count = await self._registry.cluster_count(block=to.number)
+    async def clusters_by_share(self) -> dict[Address, ClusterId]:
+        registry = self._platform.registry
+        block = self._to.number
         clusters = await map_concurrently(
-            lambda cluster_id: self._registry.cluster(cluster_id, block=to.number),
-            range(1, count + 1),
+            lambda cluster_id: registry.cluster(cluster_id, block=block),
+            range(1, await registry.cluster_count(block=block) + 1),
             _PARALLEL,
         )
-        by_address = {
+        return {
             cluster.share: ClusterId(number)
             for number, cluster in enumerate(clusters, 1)
             if cluster.share is not None
         }
+
+    async def shares_of(self, holder: Address) -> list[Share]:
+        """Find the share tokens that the holder ever held, or from which it was assigned income."""
+        to = self._to
+        by_address = await self.clusters_by_share()
         if not by_address:
             return []
         events = contract_abi(ClusterShare.ABI).events
@@ -217,21 +259,26 @@ class StatementReader(EventReader):
         for share, account in zip(by_address, accounts, strict=True):
             if account.balance or account.earned or account.claimed_usd6:
                 found.add(share)
-        chosen = sorted(found, key=lambda address: by_address[address])
-        return [
-            Share(by_address[address], await ClusterShare(self._client, address).symbol(), address)
-            for address in chosen
-        ]
+        return [await self.share(by_address[share]) for share in by_address if share in found]
+
+    @cached(MAX_CLUSTERS)
+    async def _capital_and_sales(self, cluster_id: ClusterId) -> dict[Address, list[_Payment]]:
+        """Read all claims of a cluster's proceeds, and all sales of its shares, by owner."""
+        found = defaultdict[Address, list[_Payment]](list)
+        block = self._to.number
+        for event in await totals.capital_claims(self._platform, cluster_id).events(block):
+            found[event.fields["owner"]].append((event, PaymentKind.CAPITAL, event.fields["payee"]))
+        if market := self._platform.find(ShareMarket):
+            topics = None, word(cluster_id)
+            for trade in await self._events(market, ("Traded",), self._start, block, *topics):
+                seller = trade.fields["seller"]
+                found[seller].append((trade, PaymentKind.SALE, seller))
+        return found
 
     async def _payments(
-        self,
-        share: Share,
-        family: set[Address],
-        events: Iterable[DecodedEvent],
-        period: Period,
-        to: Block,
+        self, share: Share, family: set[Address], events: Iterable[DecodedEvent]
     ) -> list[Payout]:
-        claims = list[tuple[DecodedEvent, PaymentKind, Address]]()
+        claims = list[_Payment]()
         successors = {}
         for event in events:
             if event.name == "HolderRecovered":
@@ -241,23 +288,12 @@ class StatementReader(EventReader):
                 while kind is PaymentKind.ASSIGNED and payee in successors:
                     payee = successors[payee]
                 claims.append((event, kind, payee))
-        for event in await totals.capital_claims(self._platform, share.cluster_id).events(
-            to.number
-        ):
-            if event.fields["owner"] in family:
-                claims.append((event, PaymentKind.CAPITAL, event.fields["payee"]))
-        if self._market is not None:
-            async for trade in self._events_oldest_first(
-                self._market, ("Traded",), self._start, to.number, None, word(share.cluster_id)
-            ):
-                if trade.fields["seller"] in family:
-                    claims.append((trade, PaymentKind.SALE, trade.fields["seller"]))
-        times = await map_concurrently(
-            lambda claim: self._block_time(claim[0].log.block_number), claims, _PARALLEL
-        )
+        others = await self._capital_and_sales(share.cluster_id)
+        claims += (payment for wallet in sorted(family) for payment in others.get(wallet, ()))
+        times = await map_concurrently(lambda claim: self._time_of(claim[0]), claims, _PARALLEL)
         return [
             Payout(
-                at=period.time(at),
+                at=self._period.time(at),
                 share=share,
                 kind=kind,
                 amount_usd6=event.fields["amountUsd6"],

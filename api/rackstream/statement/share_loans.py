@@ -49,6 +49,13 @@ class ShareLoanPayments(EventReader):
     async def wallet_of(self, loan: ShareLoanId) -> Address:
         return await self._loans.wallet_of(loan, block=self._to)
 
+    async def lenders_and_wallets(self) -> tuple[set[Address], set[Address]]:
+        """Find everybody who ever lent against shares, and all loan wallets."""
+        names = "Borrowed", "Assigned", "Repaid"
+        events = await self._events(self._loans, names, self._start, self._to)
+        wallets = {event.fields["wallet"] for event in events if event.name == "Borrowed"}
+        return {event.fields["lender"] for event in events}, wallets
+
     async def read_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
         """Return two lists for a loan: the sales of its collateral, and the interest paid on it."""
         sales = list[Payout]()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -17,7 +18,7 @@ from typing import Final, NamedTuple
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent, totals
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import ClusterSpec
+from rackstream.chain.views import Block, ClusterSpec
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_replay import DebtReplay
@@ -27,6 +28,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReadi
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading, depreciated_down
+from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 8
@@ -218,14 +220,24 @@ class BooksReader:
         books = await self.read(reading, cluster_id)
         return dict(zip(ascending, books.balance_sheets(ascending, specs[::-1]), strict=True))
 
-    async def transfers_of(self, share: Address, wallets: set[Address], block: int) -> list[Dated]:
+    async def transfers_of(
+        self, share: Address, wallets: set[Address], block: Block
+    ) -> list[Dated]:
         """Read a share's transfers from or to these wallets."""
-        followed = self._transfers(share)
-        return [
-            Dated(await followed.time_of(event), event)
-            for event in await followed.until(block)
-            if wallets & {event.fields["from"], event.fields["to"]}
-        ]
+        time_of = self._transfers(share).time_of
+        by_wallet = await self._transfers_by_wallet(share, block)
+        own = {event.position: event for wallet in wallets for event in by_wallet.get(wallet, ())}
+        return [Dated(await time_of(own[position]), own[position]) for position in sorted(own)]
+
+    @cached(4 * BLOCKS_KEPT)
+    async def _transfers_by_wallet(
+        self, share: Address, block: Block
+    ) -> dict[Address, list[DecodedEvent]]:
+        found = defaultdict(list)
+        for event in await self._transfers(share).until(block.number):
+            found[event.fields["from"]].append(event)
+            found[event.fields["to"]].append(event)
+        return found
 
     def _transfers(self, share: Address) -> FollowedEvents:
         contract = self._platform.contract("ClusterShare", share)

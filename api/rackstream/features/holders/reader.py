@@ -221,6 +221,7 @@ class RegisterReader(EventReader):
         try:
             await self._check(_balances(transfers))
         except MissingEvents:
+            self._accounts.clear()
             blocks = range(self._start, self.block.number + 1)
             again = await self.share.events_again(["Transfer"], blocks)
             known = {event.position: event for event in (*transfers, *again)}

@@ -194,7 +194,7 @@ class AccountReader:
 
     @cached()
     async def _invested(self, block: Block, owner: Address) -> Investments | None:
-        return await self._book.of(owner, block.number) if self._book else None
+        return await self._book.of(owner, block) if self._book else None
 
     async def _financing(
         self, reading: BlockReader, owner: Address

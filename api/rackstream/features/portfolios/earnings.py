@@ -2,14 +2,18 @@
 
 It replays the share's events, so it needs no archive node. The result is compared with the
 contract's own figures, to detect a node that lacks old events.
+
+The stream is replayed once for all holders. A holder's income then needs only its own events.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Iterable, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cached_property
 from typing import Final, Self
 
 from rackstream.chain.contracts import ClusterShare, DecodedEvent
@@ -23,9 +27,12 @@ from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import NotFound
 from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 8
+_WALLET_FIELDS: Final = ("from", "to", "owner", "payee")
+_CHANGES_INCOME: Final = ("Transfer", "IncomeAssigned", "HolderRecovered")
 
 
 class Source(StrEnum):
@@ -74,33 +81,47 @@ class ShareLedger(EventReader):
         ledger.events = await ledger._events(share, sorted(LEDGER_EVENTS), start, to.number)
         return ledger
 
+    @cached_property
+    def _by_wallet(self) -> dict[Address, list[DecodedEvent]]:
+        found = defaultdict(list)
+        for event in self.events:
+            for name in event.fields.keys() & _WALLET_FIELDS:
+                found[event.fields[name]].append(event)
+        return dict(found)
+
+    @cached_property
+    def _recoveries(self) -> list[DecodedEvent]:
+        return [event for event in self.events if event.name == "HolderRecovered"]
+
+    @cached_property
+    def receivers(self) -> set[Address]:
+        """The wallets that ever received shares."""
+        return {event.fields["to"] for event in self.events if event.name == "Transfer"} - {NOBODY}
+
+    def events_of(self, wallets: Iterable[Address]) -> list[DecodedEvent]:
+        """List the events that name one of these wallets, and all recoveries, oldest first."""
+        own = (event for wallet in wallets for event in self._by_wallet.get(wallet, ()))
+        found = {event.position: event for event in (*own, *self._recoveries)}
+        return [found[position] for position in sorted(found)]
+
     async def wallets_of(self, holder: Address) -> HolderWallets:
         """Raises NotFound if the holder's wallet was lost and replaced."""
-        own = _wallets_of(holder, self.events)
-        receivers = {event.fields["to"] for event in self.events if event.name == "Transfer"}
+        own = _wallets_of(holder, self._recoveries)
         loans = {}
         if self._share_loans is not None:
             for borrower in sorted(own):
                 loan = ShareLoanId(self._cluster_id, borrower)
                 wallet = await self._share_loans.wallet_of(loan, block=self._to.number)
-                if wallet in receivers:
+                if wallet in self.receivers:
                     loans[wallet] = loan
-        return HolderWallets(own, _collateral_of(loans, self.events) - own, loans)
+        return HolderWallets(own, _collateral_of(loans, self._recoveries) - own, loans)
 
     async def earned(
         self, wallets: HolderWallets, midnights: Sequence[int]
     ) -> dict[Source, list[int]]:
         """Compute the total income up to each midnight, rounded down. The first midnight after the
         block gets the total so far, and later ones are left out. Raises MissingEvents."""
-        family = wallets.family
-        history = _History(wallets, midnights)
-        relevant = [event for event in self.events if _changes_income(event, family)]
-        times = await map_concurrently(self._time_of, relevant, _PARALLEL)
-        for event, time in zip(relevant, times, strict=True):
-            history.advance(time)
-            history.apply(event)
-        history.advance(self._to.time)
-        history.finish()
+        history = await self._history(wallets, midnights)
         try:
             await self._compare(history, wallets)
         except MissingEvents:
@@ -108,10 +129,34 @@ class ShareLedger(EventReader):
             await self._compare(history, wallets)
         return history.totals
 
+    async def earned_again(
+        self, wallets: HolderWallets, midnights: Sequence[int]
+    ) -> dict[Source, list[int]]:
+        """Like `earned`, for wallets that it has already checked. This reads no contract state."""
+        return (await self._history(wallets, midnights)).totals
+
+    async def _history(self, wallets: HolderWallets, midnights: Sequence[int]) -> _History:
+        history = _History(await self._stream(), wallets, midnights)
+        own = [event for event in self.events_of(wallets.family) if event.name in _CHANGES_INCOME]
+        for event, time in await self._dated(own):
+            history.advance(time)
+            history.apply(event)
+        history.advance(self._to.time)
+        history.finish()
+        return history
+
+    @cached(1)
+    async def _stream(self) -> _Stream:
+        return _Stream(await self._dated(list(filter(_changes_stream, self.events))))
+
+    async def _dated(self, events: Sequence[DecodedEvent]) -> Iterator[tuple[DecodedEvent, int]]:
+        return zip(events, await map_concurrently(self._time_of, events, _PARALLEL), strict=True)
+
     async def _compare(self, history: _History, wallets: HolderWallets) -> None:
         """Check the replayed income against the share contract's figures. Raises MissingEvents."""
         earned = dict.fromkeys(Source, 0)
         family = wallets.family
+        events = self.events_of(family)
         cluster = f"cluster {self._cluster_id}"
         claimed_usd6 = 0
         for wallet in family:
@@ -121,7 +166,7 @@ class ShareLedger(EventReader):
             claimed_usd6 += account.claimed_usd6
         interests = {
             (event.fields["owner"], event.fields["payee"])
-            for event in self.events
+            for event in events
             if event.name == "IncomeAssigned" and event.fields["payee"] in family
         }
         for owner, payee in interests:
@@ -135,25 +180,54 @@ class ShareLedger(EventReader):
                 )
         claims = (
             event
-            for event in self.events
+            for event in events
             if event.name == "IncomeClaimed" and event.fields["owner"] in family
         )
         if (listed_usd6 := sum(event.fields["amountUsd6"] for event in claims)) != claimed_usd6:
             raise MissingEvents(cluster, "claims", listed_usd6, claimed_usd6)
 
 
+class _Stream:
+    """The income index at any past moment. It keeps the stream's state after each change."""
+
+    def __init__(self, changes: Iterable[tuple[DecodedEvent, int]]) -> None:
+        self._states = [IncomeIndex()]
+        self._positions: list[tuple[int, int]] = []
+        self._times: list[int] = []
+        for event, time in changes:
+            state = self._states[-1].copy()
+            fields = event.fields
+            if event.name == "StreamFunded":
+                state.fund(time, fields["amountUsd6"])
+            else:
+                is_issue = fields["from"] == NOBODY
+                state.change_supply(time, fields["value"] if is_issue else -fields["value"])
+            self._states.append(state)
+            self._positions.append(event.position)
+            self._times.append(time)
+
+    def at_start_of(self, second: int) -> int:
+        return self._states[bisect_left(self._times, second)].at(second)
+
+    def at_end_of(self, second: int) -> int:
+        return self._states[bisect_right(self._times, second)].at(second)
+
+    def before(self, event: DecodedEvent, time: int) -> int:
+        return self._states[bisect_left(self._positions, event.position)].at(time)
+
+
 class _History:
     """Replays a share's events to compute a holder's daily income. Call `advance` before
     `apply`."""
 
-    def __init__(self, wallets: HolderWallets, midnights: Sequence[int]) -> None:
+    def __init__(self, stream: _Stream, wallets: HolderWallets, midnights: Sequence[int]) -> None:
         self._family = wallets.family
         self._sources = {
             **dict.fromkeys(wallets.own, Source.SHARES),
             **dict.fromkeys(wallets.collateral, Source.COLLATERAL),
         }
         self._midnights = midnights
-        self._index = IncomeIndex()
+        self._stream = stream
         self._now = 0
         self._incomes = {source: EarnedIncome() for source in Source}
         self.totals: dict[Source, list[int]] = {source: [] for source in Source}
@@ -164,36 +238,27 @@ class _History:
         """Record the cumulative income at each midnight up to the Unix time `to`."""
         noted = len(self.totals[Source.SHARES])
         for midnight in self._midnights[noted : bisect_right(self._midnights, to)]:
-            self._note(midnight)
+            self._note(self._stream.at_start_of(midnight))
         self._now = to
 
     def finish(self) -> None:
         """Record the income of the current day so far."""
         if 0 < len(self.totals[Source.SHARES]) < len(self._midnights):
-            self._note(self._now)
+            self._note(self._stream.at_end_of(self._now))
 
-    def _note(self, at: int) -> None:
-        index = self._index.at(at)
+    def _note(self, index: int) -> None:
         for source, income in self._incomes.items():
             self.totals[source].append(income.until(index) >> INDEX_BITS)
 
     def apply(self, event: DecodedEvent) -> None:
-        """Apply an event for which `_changes_income` is true."""
+        """Apply a transfer, an assignment or a recovery."""
         fields = event.fields
-        now = self._now
         # Read the index before the supply changes. A change adds a remainder to the index, and that
         # remainder belongs to the holders after the change.
-        index = self._index.at(now)
-        if event.name == "StreamFunded":
-            self._index.fund(now, fields["amountUsd6"])
-        elif event.name == "Transfer":
-            sender = fields["from"]
-            receiver = fields["to"]
-            units = fields["value"]
-            if NOBODY in (sender, receiver) and sender != receiver:
-                self._index.change_supply(now, units if sender == NOBODY else -units)
-            self._change(index, receiver, units)
-            self._change(index, sender, -units)
+        index = self._stream.before(event, self._now)
+        if event.name == "Transfer":
+            self._change(index, fields["to"], fields["value"])
+            self._change(index, fields["from"], -fields["value"])
         elif event.name == "HolderRecovered":
             # The replacement's assignments have events of their own.
             lost = [(owner, taker) for owner, taker in self._assigned if owner == fields["lost"]]
@@ -222,7 +287,7 @@ class _History:
 
     def earned(self, source: Source) -> int:
         """Return the income from `source` so far, in units of 2⁻⁷² × 10⁻⁶ dollars."""
-        return self._incomes[source].until(self._index.at(self._now))
+        return self._incomes[source].until(self._stream.at_end_of(self._now))
 
 
 def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]:
@@ -255,14 +320,8 @@ def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEven
     return {address for wallet in kept for address in _wallets_of(wallet, events)}
 
 
-def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
-    """Whether an event affects the income of any wallet in the set `family`."""
-    fields = event.fields
+def _changes_stream(event: DecodedEvent) -> bool:
+    """Whether an event adds money to the stream, or changes the supply of shares."""
     if event.name == "Transfer":
-        return not family.isdisjoint((fields["from"], fields["to"])) or NOBODY in (
-            fields["from"],
-            fields["to"],
-        )
-    if event.name == "IncomeAssigned":
-        return not family.isdisjoint((fields["owner"], fields["payee"]))
-    return event.name in ("StreamFunded", "HolderRecovered")
+        return bool((event.fields["from"] == NOBODY) != (event.fields["to"] == NOBODY))
+    return event.name == "StreamFunded"

@@ -11,11 +11,13 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.log_reader import MAX_ADDRESSES
+from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.governance import Auction, governance_of
 from rackstream.features.loans.contract import Facility
 from rackstream.features.offerings.contract import Offering, Vehicle
+from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
@@ -107,9 +109,9 @@ class InvestorBook:
         self._bidders = FollowedBook(self._bids, _Bidders(), _bid)
         self._known = _Subscribers()
 
-    async def of(self, account: Address, block: int) -> Investments:
-        """Look up an account's investments at a block. Raises Unavailable or ChainError."""
-        subscribers = await self._subscribers.at(block)
+    @cached(BLOCKS_KEPT)
+    async def _at(self, block: Block) -> tuple[_Subscribers, _Lenders, _Bidders]:
+        subscribers = await self._subscribers.at(block.number)
         known = self._transfers.contracts
         if subscribers is not self._known:
             self._known = subscribers
@@ -117,7 +119,15 @@ class InvestorBook:
                 known.update({it: (cluster_id, rank) for rank, it in enumerate(facilities)})
                 if auction:
                     self._bids.contracts[auction] = cluster_id, 0
-        lenders, bidders = await asyncio.gather(self._lenders.at(block), self._bidders.at(block))
+        lenders, bidders = await asyncio.gather(
+            self._lenders.at(block.number), self._bidders.at(block.number)
+        )
+        return subscribers, lenders, bidders
+
+    async def of(self, account: Address, block: Block) -> Investments:
+        """Look up an account's investments at a block. Raises Unavailable or ChainError."""
+        subscribers, lenders, bidders = await self._at(block)
+        known = self._transfers.contracts
         lent = lenders.of(account)
         ranked = sorted(lent, key=known.__getitem__)
         subscribed = subscribers.clusters.of(account)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from ape import chain
-
 from rackstream.features.offerings.contract import Offering, first_block
 from rackstream.features.portfolios.investor_book import InvestorBook
 
@@ -13,11 +11,11 @@ def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
 ):
     lent.scenario.attest(other_holder)
     lent.facility.transfer(other_holder, lent.facility.balanceOf(lent.lender), sender=lent.lender)
-    newest = chain.blocks.head.number
 
     async def read(platform):
         book = InvestorBook(platform.get(Offering), first_block(platform))
-        before = await book.of(other_holder.address, newest - 1)
+        newest = await platform.client.block()
+        before = await book.of(other_holder.address, await platform.client.block(newest.number - 1))
         accounts = holder, lent.lender, other_holder, keeper
         return [before, *[await book.of(account.address, newest) for account in accounts]]
 

@@ -41,7 +41,7 @@ class HoldingReader:
         share = (await reading.cluster(cluster_id)).share
         if share is None:
             return holding
-        transfers = await self._books.transfers_of(share.address, wallets, reading.block.number)
+        transfers = await self._books.transfers_of(share.address, wallets, reading.block)
         movements = list(movements_of(wallets, transfers, entries))
         priced = MovementKind.TRADE, MovementKind.ALLOTMENT
         times = [movement.time for movement in movements if movement.kind not in priced]

@@ -1,0 +1,104 @@
+"""`rackstream statement --all-holders`, compared with each holder's own statement."""
+
+import csv
+import json
+import sys
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.statement.__main__ import main
+from tests.support.crowd import counting_requests, crowd_of
+from tests.support.enforcement import Offices, attest_replacement
+from tests.support.income import OpenShare
+from tests.support.lagging import omitting
+from tests.support.marketplace import open_marketplace
+from tests.support.scenario import SHARE, USD
+from tests.support.share_loans import lend_to_ada, loans_of, stream_income
+
+
+@pytest.fixture(scope="module")
+def place(request, scenario):
+    """Ada has borrowed from Mira, who is also a holder. Ben has bought from Cy."""
+    place = open_marketplace(request, scenario)
+    lend_to_ada(place)
+    place.scenario.attest(place.mira)
+    place.share.transfer(place.mira, 100 * SHARE, sender=place.ada)
+    stream_income(place, 5_000 * USD)
+    loans_of(place).collect(1, place.ada, sender=place.mira)
+    offer, _ = place.post(place.cy)
+    place.run(f"trade --take {offer}", place.ben)
+    place.share.claim(sender=place.cy)
+    stream_income(place, 3_000 * USD)
+    return place
+
+
+@pytest.fixture
+def statement(place, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("RACKSTREAM_RPC_URL", chain.provider.http_uri)
+    monkeypatch.setenv("RACKSTREAM_CHAIN_ID", str(chain.chain_id))
+    monkeypatch.setenv("RACKSTREAM_DEPLOYMENTS_DIR", str(place.folder))
+    today = datetime.fromtimestamp(chain.pending_timestamp, UTC).date()
+    period = f"--from {today - timedelta(days=9)} --to {today + timedelta(days=99)}"
+
+    def run(line):
+        monkeypatch.setattr(sys, "argv", f"statement {line} {period} --format json".split())
+        return main()
+
+    return run
+
+
+def summary_in(folder):
+    rows = csv.DictReader((folder / "summary.csv").read_text().splitlines())
+    return {row["holder"]: row for row in rows}
+
+
+def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
+    place, statement, tmp_path, transfer_agent, relayer
+):
+    scenario = place.scenario
+    system = scenario.system
+    role = roles.over(roles.TRANSFER_AGENT, 1)
+    system.authority.grantRole(role, transfer_agent, 0, sender=scenario.issuer)
+    attest_replacement(scenario, place.cy, relayer)
+    ground = OpenShare(scenario, 1, place.share, relayer)
+    Offices(ground, system.enforcement, transfer_agent, scenario.trustee).recover(place.cy, relayer)
+    system.registry.retire(1, sender=scenario.issuer)
+
+    assert statement("--all-holders --out all") == 0
+
+    summary = summary_in(tmp_path / "all")
+    assert set(summary) == {each.address for each in (place.ada, place.ben, place.mira, relayer)}
+    for holder, row in summary.items():
+        assert statement(f"--holder {holder} --out own.json") == 0
+        own = json.loads((tmp_path / "own.json").read_text())
+        assert json.loads((tmp_path / "all" / row["file"]).read_text()) == own
+    earned_usd6 = sum(Decimal(row["earned_usd"]) for row in summary.values()) * USD
+    assert 0 <= place.share.streamState().fundedUsd6 - earned_usd6 <= 5
+    assert Decimal(summary[place.ben.address]["lost_usd"]) == 12_160
+    assert Decimal(summary[place.mira.address]["paid_usd"]) > 0
+
+
+def test_all_holders__more_holders__ask_for_no_more_events(place, statement, tmp_path):
+    wallets = crowd_of(12)
+    place.scenario.live_cluster(wallets[:1], [SHARE])
+    place.scenario.live_cluster(wallets, [SHARE] * 12)
+    requests = []
+    for cluster_id, count in ((2, 1), (3, 12)):
+        with counting_requests() as counts:
+            statement(f"--all-holders --in-cluster {cluster_id} --out all")
+        assert set(summary_in(tmp_path / "all")) == set(wallets[:count])
+        requests.append(counts["eth_getLogs"])
+
+    assert requests[0] == requests[1]
+
+
+def test_all_holders__node_omits_transfers__writes_no_summary(statement, tmp_path):
+    with omitting("ClusterShare.Transfer"):
+        assert statement("--all-holders --out all") == 1
+
+    assert not (tmp_path / "all" / "summary.csv").exists()
