@@ -52,6 +52,8 @@ LOCAL_CHAIN_ID: Final = 31337
 """Anvil's chain id. Well-known test keys are accepted only on this chain."""
 
 EPOCH_SECONDS: Final = 3_600
+DAY_HOURS: Final = 24
+
 SILENT_AFTER_SECONDS: Final = 600
 """An agent counts as silent if it has sent nothing for longer than this."""
 

@@ -130,6 +130,7 @@ class OperatingVerbs:
         input_tokens: Count | None = None,
         output_tokens: Count | None = None,
         requests: Count | None = None,
+        one_off: bool = False,
     ) -> Order:
         """Pay income to a cluster, as a customer. `distribute` then passes it on.
 
@@ -141,6 +142,8 @@ class OperatingVerbs:
             last_day: The last such day. One date alone means that day.
             model: For inference sold by invoice. It becomes public, with the tokens and requests.
                 `sales` shows them if your account has a role in the cluster, such as operator.
+            one_off: Mark it as income that will not recur, such as insurance. Holders get it, but
+                estimates leave it out.
         """
         purpose = Purpose(
             first_day=optional(values.time, "first_day", first_day),
@@ -149,6 +152,7 @@ class OperatingVerbs:
             input_tokens=optional(values.count, "input_tokens", input_tokens),
             output_tokens=optional(values.count, "output_tokens", output_tokens),
             requests=optional(values.count, "requests", requests),
+            one_off=values.switch("one_off", one_off),
         )
         return self._runner.order(
             _pay,
@@ -211,6 +215,7 @@ async def _mint_and_pay(
                     kind=income_kind,
                     days=purpose.days(),
                     note=purpose.note(),
+                    is_one_off=purpose.one_off,
                 ),
                 later=[f"Pay {price(usd6)} to cluster {cluster_id}."],
             )

@@ -3,6 +3,7 @@
 import pytest
 
 from rackstream.domain.revenue.accrued_income import Deductions, accrued_income
+from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 
 USD, DAY, FIRST = 10**6, 24, 480_000
@@ -27,8 +28,7 @@ def accrued(payments, now, *, unpaid_hours=0, streaming=0, waiting=0, reserve_ro
         owed_usd6=20 * USD * unpaid_hours, reserve_bps=1_000, reserve_room_usd6=reserve_room * USD
     )
     return accrued_income(
-        payments,
-        range(FIRST, now),
+        Ledger(range(FIRST, now), {}, payments, 100 * USD),
         supply=1_000 * USD,
         streaming_usd6=streaming * USD,
         waiting_usd6=waiting * USD,
@@ -80,3 +80,13 @@ def test_accrued_income__a_stranger_pays_a_dollar__changes_nothing(hours_ago):
 def test_accrued_income__the_customer_has_left__expects_nothing():
     paid = invoices(30 * DAY, FIRST + 90 * DAY)
     assert accrued(paid, FIRST + 156 * DAY).total_usd6 == 0
+
+
+@pytest.mark.parametrize("is_dated", [True, False])
+def test_accrued_income__the_customer_now_prepays__expects_no_invoice(is_dated):
+    start = FIRST + 30 * DAY
+    year = range(start, start + 365 * DAY)
+    prepaid = Payment(start, "operator", 100 * USD * len(year), Source.OUTSIDE, period=year)
+    paid = [*invoices(30 * DAY, start, is_dated=is_dated), prepaid]
+
+    assert accrued(paid, start + 15 * DAY).total_usd6 == 0

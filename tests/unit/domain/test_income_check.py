@@ -9,6 +9,7 @@ from rackstream.domain.revenue.income_check import (
     check_income,
     income_days,
 )
+from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.plausibility import MeteredHour
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -38,7 +39,12 @@ def check(age, payments, yardstick=FORECAST, figures=lambda _: BUSY):
     epochs = range(max(first, now - 102 * 24), now)
     hours = [MeteredHour(epoch, figures(epoch // 24 - LIVE), 700, 70) for epoch in epochs]
     paid = [payment for payment in payments if payment.epoch <= now]
-    return check_income(income_days(first, now, hours, paid), age, yardstick)
+    return checked(range(first, now), hours, paid, yardstick)
+
+
+def checked(life, hours, payments, yardstick):
+    ledger = Ledger(life, {hour.epoch: hour.figures for hour in hours}, payments, 16 * USD)
+    return check_income(ledger, income_days(ledger, hours, payments), yardstick)
 
 
 @pytest.mark.parametrize("first_month", [1, 14, 31])
@@ -94,13 +100,14 @@ def test_check_income__work_is_reported_as_idle__the_energy_shows_it():
 
 
 @pytest.mark.parametrize(("yardstick", "figures"), [(None, BUSY), (FORECAST, IDLE)])
-def test_check_income__no_yardstick_or_no_work__is_unchecked_and_warns_after_45_days(
+def test_check_income__no_yardstick_or_no_work__is_unchecked_and_in_doubt_after_45_days(
     yardstick, figures
 ):
     payments = list(statements(lambda usd6, _: usd6))
     young, old = (check(age, payments, yardstick, lambda _: figures) for age in (44, 45))
     assert (young.result, old.result) == (Result.UNCHECKED, Result.UNCHECKED)
-    assert (young.is_warning, old.is_warning) == (False, True)
+    assert (young.is_in_doubt, old.is_in_doubt) == (False, True)
+    assert not old.is_warning
 
 
 def test_check_income__only_its_own_months__show_a_fall_but_no_match():

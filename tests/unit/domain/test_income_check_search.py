@@ -4,12 +4,12 @@ import random
 
 import pytest
 
-from rackstream.domain.revenue.income_check import Result, check_income, income_days
+from rackstream.domain.revenue.income_check import Result
 from rackstream.domain.revenue.plausibility import MeteredHour
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.figures import ClusterFigures
 from tests.support.search import seeds
-from tests.unit.domain.test_income_check import ALL, FORECAST, LIVE, earned
+from tests.unit.domain.test_income_check import ALL, FORECAST, LIVE, checked, earned
 
 OPERATORS = 150
 
@@ -43,8 +43,9 @@ def result(draw, *, is_honest):
     now = (LIVE + age) * 24
     figures = ClusterFigures(1, int(8 * watts), ALL, ALL, int(ALL * busy), 0)
     hours = [MeteredHour(epoch, figures, 700, 70) for epoch in range(now - 101 * 24, now)]
-    days = income_days(LIVE * 24, now, hours, payments(draw, age, paid_share))
-    return check_income(days, age, FORECAST._replace(sold_bps=int(forecast * 10_000))).result
+    paid = list(payments(draw, age, paid_share))
+    yardstick = FORECAST._replace(sold_bps=int(forecast * 10_000))
+    return checked(range(LIVE * 24, now), hours, paid, yardstick).result
 
 
 def test_check_income__half_of_the_forecast_is_passed_on__never_matches(seed):

@@ -4,17 +4,24 @@ from dataclasses import replace
 
 import pytest
 
-from rackstream.domain.revenue.income_sources import income_sources
+from rackstream.domain.revenue.ledger.income_sources import income_sources, unrelated_payments
+from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source
 from rackstream.domain.telemetry.figures import ClusterFigures
 
 NOW, DAY, USD = 24_000, 24, 10**6
 
 
-def sources(*payments, billable=0, first=0, relations=()):
+def ledger(*payments, billable=0, first=0, relations=()):
     hour = ClusterFigures(1, 500, 3_600, 3_600, 3_600, billable)
-    measured = dict.fromkeys(range(first, NOW), hour)
-    return income_sources(first, NOW, measured, payments, relations, {"operator"})
+    measured = dict.fromkeys(range(max(first, NOW - 200 * DAY), NOW), hour)
+    unrelated = unrelated_payments(payments, relations, {"operator"})
+    return Ledger(range(first, NOW), measured, unrelated, usual_usd6=2 * USD)
+
+
+def sources(*payments, relations=(), **cluster):
+    known = ledger(*payments, relations=relations, **cluster)
+    return income_sources(known, payments, relations, {"operator"})
 
 
 def line(usd, first_day, days, paid_on=0):
@@ -36,39 +43,39 @@ def test_income_sources__related_and_unknown_payers__only_the_related_are_left_o
     )
     assert (found.inference_usd6, found.leases_usd6, found.outside_usd6) == (107, 70, 0)
     assert (found.payers, found.largest_bps) == (3, 10_000 * 100 // 170)
-    assert (found.related_usd6, found.unknown_usd6, found.customers_usd6) == (60, 7, 113)
+    assert (found.related_usd6, found.unknown_usd6) == (60, 7)
     assert found.unpaid_gpu_seconds == 720 * 900
 
 
 def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
     found = sources(line(3_650, -100, 365, paid_on=-100))
     assert (found.outside_usd6, found.unpaid_gpu_seconds) == (0, 0)
-    assert found.outside_rate_usd6 == found.covered_usd6 == 300 * USD
+    assert found.direct_rate_usd6 == found.covered_usd6 == 300 * USD
 
 
 def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
     found = sources(line(3_650, -30, 365))
     assert (found.outside_usd6, found.payers) == (3_650 * USD, 0)
-    assert (found.outside_rate_usd6, found.excluded_usd6) == (300 * USD, 3_350 * USD)
+    assert (found.direct_rate_usd6, found.excluded_usd6) == (300 * USD, 3_350 * USD)
 
 
 def test_income_sources__the_next_statement_is_not_in__keeps_the_rate_and_shows_the_gap():
     found = sources(line(720, -50, 30, paid_on=-19))
-    assert found.outside_rate_usd6 == 720 * USD
+    assert found.direct_rate_usd6 == 720 * USD
     assert (found.covered_usd6, found.outside_per_busy_hour_usd6) == (240 * USD, USD)
     assert found.unpaid_gpu_seconds == 20 * DAY * 3_600
-    assert sources(line(720, -66, 30, paid_on=-35)).outside_rate_usd6 == 0
+    assert sources(line(720, -102, 30, paid_on=-71)).direct_rate_usd6 == 0
 
 
 def test_income_sources__an_operator_pays_its_young_cluster__is_for_its_hours_so_far():
     found = sources(Payment(NOW, "operator", 720 * USD, is_direct=True), first=NOW - 3)
-    assert (found.outside_usd6, found.leases_usd6, found.customers_usd6) == (720 * USD, 0, 0)
-    assert (found.hours, found.outside_rate_usd6) == (3, 720 * USD)
+    assert (found.outside_usd6, found.leases_usd6) == (720 * USD, 0)
+    assert (found.hours, found.direct_rate_usd6) == (3, 720 * USD)
 
 
 def test_income_sources__paid_before_the_first_hour_ended__is_for_a_month():
     found = sources(Payment(NOW - 3, "operator", 720 * USD, is_direct=True), first=NOW - 3)
-    assert (found.outside_rate_usd6, found.per_busy_hour_usd6) == (3 * USD, USD)
+    assert (found.direct_rate_usd6, found.per_busy_hour_usd6) == (3 * USD, USD)
 
 
 @pytest.mark.parametrize(
@@ -81,7 +88,7 @@ def test_income_sources__two_dollars_an_hour_in_any_rhythm__shows_that_rent(age,
 
     found = sources(*paid, first=first)
 
-    assert found.outside_rate_usd6 == 2 * USD * found.hours
+    assert found.direct_rate_usd6 == 2 * USD * found.hours
     assert found.per_busy_hour_usd6 == found.outside_per_busy_hour_usd6 == 2 * USD
 
 
@@ -92,21 +99,21 @@ def test_income_sources__billed_time_says_nothing__unpaid_is_unknown_or_all():
 
 
 def test_income_sources__last_hours_rent_is_awaited__has_the_same_rate():
-    rents = [Payment(NOW - ago, "lessee", 100) for ago in (3, 2, 1, 0)]
+    rents = [Payment(NOW - ago, "lessee", USD) for ago in (3, 2, 1, 0)]
 
-    rates = [sources(*rents[:paid], first=NOW - 4).customers_rate_usd6 for paid in (4, 3, 2)]
+    rates = [ledger(*rents[:paid], first=NOW - 4).estimate.rate for paid in (4, 3, 2)]
 
-    assert rates == [400, 400, 200]
+    assert rates == [USD, USD, USD // 2]
 
 
 def test_income_sources__inference_of_the_running_hour__does_not_raise_the_rate():
-    collected = [Payment(NOW - ago, "user", 100, Source.INFERENCE) for ago in (2, 1, 0)]
+    collected = [Payment(NOW - ago, "user", USD, Source.INFERENCE) for ago in (2, 1, 0)]
 
-    assert sources(*collected, first=NOW - 2).customers_rate_usd6 == 200
+    assert ledger(*collected, first=NOW - 2).estimate.rate == USD
 
 
 @pytest.mark.parametrize(("payer", "related"), [("friend", 300), ("operator", 0)])
 def test_income_sources__related_party_states_days__is_exempt_only_as_an_officer(payer, related):
     paid = replace(line(300, -30, 30), payer=payer)
     found = sources(paid, relations=[Relation(payer, 0, None)])
-    assert (found.related_usd6, found.outside_rate_usd6) == (related * USD, (300 - related) * USD)
+    assert (found.related_usd6, found.direct_rate_usd6) == (related * USD, (300 - related) * USD)

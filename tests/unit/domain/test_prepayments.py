@@ -10,7 +10,7 @@ from rackstream.domain.revenue.income_check import income_days
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source
 from rackstream.domain.revenue.sales import reconcile
-from tests.unit.domain.test_income_sources import DAY, NOW, USD, line, sources
+from tests.unit.domain.test_income_sources import DAY, NOW, USD, ledger, line, sources
 
 HOUR = 3_600
 FIRST = NOW - 100 * DAY
@@ -42,20 +42,20 @@ def test_releases__whenever_they_happen__count_for_the_days_that_earned_them(cou
 
     sales = reconcile(range(FIRST // DAY, NOW // DAY), paid, [], [])
     assert [row.income_usd6 for row in sales.rows] == [DAY * USD] * 100
-    assert (sources(*paid).outside_rate_usd6, sources(*paid).payers) == (720 * USD, 1)
-    month = income_days(FIRST, NOW, [], paid)[30:60]
+    assert sources(*paid).payers == 1
+    month = income_days(ledger(YEAR.as_payment(NOW * HOUR), first=FIRST), [], paid)[30:60]
     assert sum(day.received_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
     assert sum(day.arrived_usd6 for day in month) == pytest.approx(720 * USD, rel=0.03)
 
 
-def test_income_sources__releases_beside_monthly_invoices__has_the_rate_of_both():
-    paid = releases(range(FIRST + DAY, NOW + 1, DAY))
-    assert sources(*paid, line(300, -55, 30, paid_on=-25)).outside_rate_usd6 == 1_020 * USD
+def test_income_sources__prepayment_beside_monthly_invoices__has_the_rate_of_both():
+    prepaid = YEAR.as_payment(NOW * HOUR)
+    assert sources(prepaid, line(300, -55, 30, paid_on=-25)).direct_rate_usd6 == 1_020 * USD
 
 
 def test_income_sources__relation_ends_after_the_deposit__its_releases_stay_related():
     found = sources(*releases([NOW]), relations=[Relation("customer", 0, FIRST)])
-    assert (found.related_usd6, found.outside_rate_usd6) == (2_400 * USD, 0)
+    assert (found.related_usd6, found.direct_rate_usd6) == (2_400 * USD, 0)
 
 
 def test_epochs_of__the_rest_after_a_sale__is_not_in_the_future():

@@ -2,9 +2,11 @@
 
 import pytest
 
-from rackstream.domain.revenue.income_sources import income_sources
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.domain.revenue.track_record import GpuTime, Work, annual_change_bps
+from rackstream.domain.revenue.track_record import annual_change_bps, is_disrupted, outages
+from rackstream.features.history.messages import describe_outages
 
 RENT = 2 * 10**6
 FIRST = 24 * 20_000
@@ -41,20 +43,21 @@ def test_rent__any_billing_on_any_day__is_the_same(billing, day):
     measured = dict.fromkeys(range(FIRST, now), BUSY)
     payments = invoices(until=now, **billing)
 
-    rents = Work(FIRST, measured, payments).rents_down(range(FIRST, now + 500, 500))
-    recent = income_sources(FIRST, now, measured, payments, [], [])
+    ledger = Ledger(range(FIRST, now), measured, payments, RENT)
+    rents = [ledger.rent_down_usd6(range(start, start + 500)) for start in ledger.life[::500]]
 
     assert set(rents) - {None} == {RENT}
-    assert recent.outside_rate_usd6 == 720 * RENT
+    assert ledger.estimate.rate == RENT
 
 
-def test_rents_down__invoices_have_stopped__shows_the_unpaid_months():
+def test_rent__invoices_have_stopped__is_zero_in_the_months_that_are_due():
     bounds = range(FIRST, FIRST + 4 * MONTH, MONTH)
     measured = dict.fromkeys(range(FIRST, bounds[-1]), BUSY)
 
-    work = Work(FIRST, measured, invoices(MONTH, until=bounds[1]))
+    ledger = Ledger(range(FIRST, bounds[-1]), measured, invoices(MONTH, until=bounds[1]), RENT)
 
-    assert work.rents_down(bounds) == [RENT, 0, 0]
+    rents = [ledger.rent_down_usd6(range(start, start + MONTH)) for start in bounds[:-1]]
+    assert rents == [RENT, 0, None]
 
 
 def test_annual_change_bps__a_month_without_rent__is_skipped():
@@ -63,3 +66,23 @@ def test_annual_change_bps__a_month_without_rent__is_skipped():
 
     assert annual_change_bps(rents) == -2_500
     assert annual_change_bps(rents[:4]) is None
+
+
+def test_annual_change_bps__a_fixed_price__ignores_an_outage_and_shows_the_renewal():
+    rents = [RENT] * 12 + [RENT * 8 // 10] * 6
+    rents[4] = RENT * 12 // 10
+
+    assert annual_change_bps(rents[:11]) == 0
+    assert annual_change_bps(rents[-15:]) == -2_000
+
+
+def test_describe_outages__one_is_partial_but_long__ranks_by_lost_gpu_time():
+    available = [*[0, 3_600] * 3, *[1_800] * 100]
+    hours = [BUSY._replace(available_gpu_seconds=seconds) for seconds in available]
+
+    lines = describe_outages(list(outages(dict(enumerate(hours, FIRST)), is_disrupted)))
+
+    assert lines[2:] == [
+        "Partial outage of 4 days: 4 Oct 2024 to 8 Oct 2024. 50 GPU-hours lost.",
+        "And 1 other outage, none of them worse.",
+    ]

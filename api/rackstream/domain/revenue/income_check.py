@@ -3,8 +3,8 @@
 Busy time comes from the reports. It is raised if the energy use shows more work. The chain shows
 when money arrived, but only the operator says which days it is for. So there are two tests:
 
-1. `low` gives the operator every benefit of the doubt. Payments count for the days that they state.
-   The period begins 71 days ago, and may end on any of the last 41 days, whose income can be late.
+1. `low` gives the operator every benefit of the doubt. Payments count for the ledger's days. The
+   period may end on any day whose income can still be on its way, and begins 30 days before those.
    The result is `low` if no such period reaches 60 % of the busy hours' value.
 2. `matches` gives none. Each payment is spread over the 30 days up to its arrival, and the period
    is fixed: the 72 days that no later payment can reach. The income must also reach 75 % of the
@@ -17,26 +17,29 @@ that is 72 %, so an operator that passes on half cannot reach 75 % by its timing
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import accumulate
 from typing import Final, NamedTuple
 
+from rackstream.domain.revenue.ledger.entries import Earnings, without_gaps
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.domain.revenue.ledger.work import overlap
 from rackstream.domain.revenue.outlook import rent_after_down
 from rackstream.domain.revenue.plausibility import MeteredHour, hidden_gpu_seconds
-from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.types import BPS, EPOCH_SECONDS, Epoch
+from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS
 
 MIN_BPS: Final = 6_000
 MATCH_BPS: Final = 7_500
 MONTH_DAYS: Final = 30
 LATE_DAYS: Final = 31 + 10
-"""The longest usual delay of income: a monthly statement comes ten days after the month ends."""
+"""The delay that every cluster is allowed: a monthly statement, ten days after the month."""
 
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
-"""The age of a cluster, in days, from which the result `unchecked` counts as a warning."""
+"""The age of a cluster, in days, from which the result `unchecked` gets a notice."""
 
 PROOF_DAYS: Final = 120
 """Replaces UNCHECKED_DAYS if the income was compared, and is neither low nor enough. That result is
@@ -85,7 +88,7 @@ class Yardstick(NamedTuple):
 class Day(NamedTuple):
     """A cluster's busy GPU time and income on one UTC day, numbered from 1970. The busy time
     includes `hidden_gpu_seconds`: time reported as idle, although the energy use shows work.
-    `received_usd6` follows the payments' stated days, and `arrived_usd6` their arrival."""
+    `received_usd6` follows the ledger, and `arrived_usd6` their arrival."""
 
     number: int
     busy_gpu_seconds: int
@@ -105,6 +108,7 @@ class IncomeCheck:
         hidden_gpu_seconds: The part of the busy time that was reported as idle.
         expected_usd6: The value of the busy hours.
         forecast_usd6: The value of the hours that the forecast meant to sell; 0 without one.
+        is_plausible: Whether the ledger's income would match, so that only its arrival is in doubt.
     """
 
     result: Result
@@ -116,29 +120,54 @@ class IncomeCheck:
     expected_usd6: int = 0
     received_usd6: int = 0
     forecast_usd6: int = 0
+    is_plausible: bool = False
 
     @property
     def missing_usd6(self) -> int:
         return max(self.expected_usd6 - self.received_usd6, 0)
 
     @property
-    def is_warning(self) -> bool:
+    def is_enough(self) -> bool:
+        target_usd6 = self.forecast_usd6 or self.expected_usd6
+        is_comparable = len(self.days) >= MIN_DAYS and target_usd6 > 0
+        reaches_target = self.received_usd6 * BPS >= target_usd6 * MATCH_BPS
+        covers_busy_hours = self.received_usd6 * BPS >= self.expected_usd6 * MIN_BPS
+        return is_comparable and reaches_target and covers_busy_hours
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether the income is still unchecked, although the cluster is old enough."""
         is_compared = self.expected_usd6 != 0 and self.yardstick is not Basis.HISTORY
-        patience_days = PROOF_DAYS if is_compared else UNCHECKED_DAYS
-        is_overdue = self.result is Result.UNCHECKED and self.age_days >= patience_days
-        return is_overdue or self.result is Result.LOW
+        is_old = self.age_days >= (PROOF_DAYS if is_compared else UNCHECKED_DAYS)
+        return self.result is Result.UNCHECKED and is_old and not self.is_plausible
+
+    @property
+    def is_warning(self) -> bool:
+        """Rented GPUs can be mostly idle. Then only the forecast can show that income is low."""
+        is_mostly_idle = self.received_usd6 > 2 * self.expected_usd6
+        is_short = self.received_usd6 * BPS < self.forecast_usd6 * MIN_BPS
+        return self.result is Result.LOW or (self.is_in_doubt and is_mostly_idle and is_short)
+
+
+def late_days(ledger: Ledger) -> int:
+    """Return the number of recent days whose income may still be on its way."""
+    unpaid_hours = ledger.life.stop - ledger.complete.stop
+    usual_hours = ledger.slowest.wait_hours if ledger.slowest else 0
+    return max(min(unpaid_hours, usual_hours) // DAY_HOURS, LATE_DAYS)
+
+
+def checked_days(ledger: Ledger) -> range:
+    """Return the days that the check needs, numbered from 1970. The last one is today."""
+    today = ledger.life.stop // DAY_HOURS
+    oldest = today - late_days(ledger) - 2 * MONTH_DAYS
+    return range(min(max(ledger.complete.start // DAY_HOURS, oldest), today), today + 1)
 
 
 def income_days(
-    first: Epoch, now: Epoch, hours: Iterable[MeteredHour], payments: Iterable[Payment]
+    ledger: Ledger, hours: Iterable[MeteredHour], payments: Iterable[Payment]
 ) -> list[Day]:
-    """Sum busy time and income for today and each of the HISTORY_DAYS before, oldest first.
-
-    The cluster went live in the epoch `first`. `payments` must come from unrelated payers only.
-    """
-    today = now // 24
-    oldest_day = max(first // 24, today - HISTORY_DAYS)
-    known = range(oldest_day, today + 1)
+    """Sum busy time and income for each checked day. `payments` are those of unrelated payers."""
+    known = checked_days(ledger)
     metered: defaultdict[int, list[MeteredHour]] = defaultdict(list)
     for hour in hours:
         metered[hour.epoch // 24].append(hour)
@@ -147,29 +176,20 @@ def income_days(
         day: hidden[day] + sum(hour.figures.busy_gpu_seconds for hour in metered[day])
         for day in known
     }
-    received: Counter[int] = Counter()
-    stated = set[int]()
+    one_offs = set(ledger.one_offs)
     arrived: Counter[int] = Counter()
     for payment in payments:
-        net_usd6 = payment.amount_usd6 - payment.fees_usd6
-        spread = _arrival_days(payment)
-        for day in _overlap(spread, known):
-            arrived[day] += net_usd6 // len(spread)
-        period = _days_of(payment, first)
-        days = _overlap(period, known)
-        if not days:
-            continue
-        known_part_usd6 = net_usd6 * len(days) // len(period)
-        received.update(_split_down(known_part_usd6, days, busy))
-        if payment.source is Source.OUTSIDE:
-            stated.update(days)
+        spread = range(0) if payment in one_offs else _arrival_days(payment)
+        for day in overlap(spread, known):
+            arrived[day] += payment.net_usd6 // len(spread)
+    earnings = Earnings(without_gaps(ledger.entries, ledger.life.start), ledger.work)
     return [
         Day(
             number=day,
             busy_gpu_seconds=busy[day],
             hidden_gpu_seconds=hidden[day],
-            received_usd6=received[day],
-            has_statement=day in stated,
+            received_usd6=earnings.usd6(_hours_of(day)),
+            has_statement=ledger.outside.usd6(_hours_of(day)) > 0,
             contracted_gpu_seconds=sum(
                 hour.figures.contracted_gpu_seconds for hour in metered[day]
             ),
@@ -179,16 +199,8 @@ def income_days(
     ]
 
 
-def _split_down(usd6: int, days: range, busy: Mapping[int, int]) -> dict[int, int]:
-    """Divide an amount among `days` in proportion to their busy time, or evenly if all are idle."""
-    total_busy = sum(busy[day] for day in days)
-    if not total_busy:
-        return dict.fromkeys(days, usd6 // len(days))
-    return {day: usd6 * busy[day] // total_busy for day in days}
-
-
-def _overlap(days: range, others: range) -> range:
-    return range(max(days.start, others.start), min(days.stop, others.stop))
+def _hours_of(day: int) -> range:
+    return range(day * DAY_HOURS, (day + 1) * DAY_HOURS)
 
 
 def _arrival_days(payment: Payment) -> range:
@@ -199,44 +211,32 @@ def _arrival_days(payment: Payment) -> range:
         earliest = payment.prepaid_in // 24 + 1 - MONTH_DAYS
         return range(max(payment.days.start, earliest), payment.days.stop)
     stop = payment.epoch // 24 + 1
-    if not payment.is_direct and payment.source is not Source.OUTSIDE:
+    if payment.is_automatic:
         return range(stop - 1, stop)
     stated_stop = payment.period.stop // 24 if payment.period else stop
     return range(stop - MONTH_DAYS, max(stop, stated_stop - MONTH_DAYS))
 
 
-def _days_of(payment: Payment, first: Epoch) -> range:
-    """Return the days that a payment is for. If income from outside states no period, it is for the
-    last 30 days."""
-    stop = payment.epoch // 24 + 1
-    if payment.period is not None:
-        start = payment.days.start
-        stop = payment.days.stop
-    elif payment.source is Source.OUTSIDE:
-        start = stop - MONTH_DAYS
-    else:
-        start = stop - 1
-    return range(max(start, first // 24), stop)
-
-
-def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
+def check_income(ledger: Ledger, days: Sequence[Day], yardstick: Yardstick | None) -> IncomeCheck:
     """Check whether the income in `days` is as high as `yardstick` predicts.
 
     If `yardstick` is None, compare with the cluster's own income in the month before. That
     comparison can reveal a fall, but it misses income that was always too low. So without a
     yardstick, the result is never `matches`.
     """
-    recent = days[-LATE_DAYS - MONTH_DAYS - 1 :]
+    age_days = len(ledger.life) // DAY_HOURS
+    late = late_days(ledger)
+    recent = days[-late - MONTH_DAYS - 1 :]
     earlier = days[: -len(recent)]
     yardstick = yardstick or _own_yardstick(earlier)
     if yardstick is None:
         return IncomeCheck(Result.UNCHECKED, None, age_days)
-    stated = _by_stated_days(recent, age_days, yardstick)
+    stated = _by_stated_days(recent, age_days, yardstick, late=late)
     if stated.result is Result.LOW or yardstick.basis is Basis.HISTORY:
         return stated
-    arrived = _by_arrival(days, age_days, yardstick)
+    arrived = _by_arrival(days[-HISTORY_DAYS - 1 :], age_days, yardstick)
     if stated.days:
-        return arrived
+        return replace(arrived, is_plausible=stated.is_enough)
     # No income is due for busy hours. An idle cluster can still match, if it is paid anyway.
     is_idle = not any(day.busy_gpu_seconds for day in recent)
     if is_idle and arrived.result is Result.MATCHES:
@@ -244,12 +244,14 @@ def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None
     return stated
 
 
-def _by_stated_days(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:
+def _by_stated_days(
+    days: Sequence[Day], age_days: int, yardstick: Yardstick, *, late: int
+) -> IncomeCheck:
     """Test for `low`. Otherwise return the best period, or none if no income is due yet."""
     # Each period is `days[:end]`. These lists have its totals at the index `end`.
     values = [0, *accumulate(map(yardstick.value_down_usd6, days))]
     received = [0, *accumulate(day.received_usd6 for day in days)]
-    due_end = len(days) - 1 - LATE_DAYS
+    due_end = len(days) - 1 - late
     ends = range(max(due_end, MIN_DAYS), len(days) + 1)
     # The longest period comes first, so it wins a tie.
     reached_bps: dict[int, int] = {}
@@ -272,13 +274,7 @@ def _by_arrival(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> Inc
     period = days[: max(len(days) - MONTH_DAYS, MONTH_DAYS)]
     arrived_usd6 = sum(day.arrived_usd6 for day in period)
     check = replace(_sums(period, age_days, yardstick), received_usd6=arrived_usd6)
-    target_usd6 = check.forecast_usd6 or check.expected_usd6
-    is_comparable = len(period) >= MIN_DAYS and target_usd6 > 0
-    reaches_target = arrived_usd6 * BPS >= target_usd6 * MATCH_BPS
-    covers_busy_hours = arrived_usd6 * BPS >= check.expected_usd6 * MIN_BPS
-    if is_comparable and reaches_target and covers_busy_hours:
-        return replace(check, result=Result.MATCHES)
-    return check
+    return replace(check, result=Result.MATCHES) if check.is_enough else check
 
 
 def _sums(days: Sequence[Day], age_days: int, yardstick: Yardstick) -> IncomeCheck:

@@ -8,6 +8,7 @@
 | 24    | the start of keccak256(line's reference text) |
 
 Only the hash identifies the line. So a line is still recognised if a later file changes its days.
+A one-off payment has no days. Its first eight bytes are a mark of their own.
 """
 
 from __future__ import annotations
@@ -23,6 +24,8 @@ _MARK: Final = bytes(letter | 0x80 for letter in b"line")
 
 _SALES_MARK: Final = bytes(letter | 0x80 for letter in b"daysales")
 """Starts the id of a day's sales, so that other imports see how that day was paid."""
+
+_ONE_OFF_MARK: Final = bytes(letter | 0x80 for letter in b"one-time")
 
 
 def line_id(reference: str) -> bytes:
@@ -41,6 +44,14 @@ def pack_line_id(key: bytes, days: range) -> bytes:
     return _MARK + days.start.to_bytes(2) + len(days).to_bytes(2) + key
 
 
+def pack_one_off(key: bytes) -> bytes:
+    return _ONE_OFF_MARK + key
+
+
+def is_one_off(word: bytes) -> bool:
+    return word.startswith(_ONE_OFF_MARK)
+
+
 def unpack_line(word: bytes) -> tuple[bytes, range] | None:
     """Decode a payment reference into (line id, days); None if it is not a statement line's."""
     first = int.from_bytes(word[4:6])
@@ -54,5 +65,7 @@ def payment_id(word: bytes) -> bytes:
     """Return the `line_id` of any payment's reference. It is the same with and without days."""
     if line := unpack_line(word):
         return line[0]
+    if is_one_off(word):
+        return word.removeprefix(_ONE_OFF_MARK)
     # A payment without days stores the text itself instead of its hash.
     return keccak256(word.rstrip(b"\0"))[:24]

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.types import Address
 
@@ -56,6 +57,19 @@ class Prepayment:
         first = epoch_at(min(self.time_of(total_usd6 - usd6), at))
         stop = epoch_at(min(self.time_of(total_usd6), at))
         return range(first, max(stop, first + 1))
+
+    def as_payment(self, now: int) -> Payment:
+        """Return the whole prepayment as one payment, dated at its latest hour up to `now`."""
+        first = epoch_at(self.starts_at)
+        return Payment(
+            epoch_at(max(min(now, self.ends_at), self.deposited_at)),
+            self.payer,
+            self.amount_usd6,
+            source=Source.OUTSIDE,
+            is_direct=True,
+            period=range(first, max(epoch_at(self.ends_at), first + 1)),
+            prepaid_in=epoch_at(self.deposited_at),
+        )
 
 
 def unpack_release(ref: bytes) -> tuple[int, int]:

@@ -33,6 +33,7 @@ class Payment:
         line: Its reference, if that names a line of a statement. A top-up has the same.
         note: The sale, as an officer states it. It is read only on request.
         prepaid_in: For a release of prepaid revenue, the epoch in which `payer` deposited it.
+        is_one_off: Whether the payer marked it as income that will not recur.
     """
 
     epoch: Epoch
@@ -47,6 +48,16 @@ class Payment:
     line: bytes | None = None
     note: SaleNote | None = None
     prepaid_in: Epoch | None = None
+    is_one_off: bool = False
+
+    @property
+    def net_usd6(self) -> int:
+        return self.amount_usd6 - self.fees_usd6
+
+    @property
+    def is_automatic(self) -> bool:
+        """Whether a gateway or a lease paid it, so that nobody chose its time or its period."""
+        return not self.is_direct and self.source is not Source.OUTSIDE
 
     @property
     def day(self) -> int:

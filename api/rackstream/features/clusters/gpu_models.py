@@ -10,6 +10,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.formatting import CENT
+
 
 @dataclass(frozen=True)
 class GpuModel:
@@ -62,3 +64,8 @@ def gpu_model_or_guess(name: str) -> GpuModel:
     """Look up a GPU model. An unknown one gets the figures of a mid-range GPU."""
     printable = re.sub(r"[^ -~]", "", name).strip()[:31]
     return find_gpu_model(name) or GpuModel(printable or "GPU", 300, 30, 5_000, 50)
+
+
+def usual_rent_usd6(name: str) -> int:
+    """Return a rough rent for one hour of a GPU model."""
+    return CENT * gpu_model_or_guess(name).rent_cents

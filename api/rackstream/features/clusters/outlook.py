@@ -117,6 +117,10 @@ class Outlook:
     changes_bps: tuple[int, ...] = RENT_CHANGES_BPS
     tokens: TokenSales | None = None
     """The sales that the rent was computed from."""
+    based_on: range | None = None
+    """The epochs whose revenue gave a measured rent."""
+    no_rent: str = "Nothing is measured yet, and the issuer has published no forecast."
+    """The reason if the basis is NONE."""
 
     @property
     def missing(self) -> str | None:
@@ -126,7 +130,7 @@ class Outlook:
                 "There is no outlook: the hardware is retired, past its life, or was never bought."
             )
         if self.basis is Basis.NONE:
-            return "Nothing is measured yet, and the issuer has published no forecast. Name a rent."
+            return f"{self.no_rent} Name a rent."
         return None if self.assumed.price_usd6 else "The shares have no price. Name one."
 
     @property
@@ -155,7 +159,9 @@ class Outlook:
         if "rent_change_bps" in own:
             outlook = replace(outlook, changes_bps=(own["rent_change_bps"],))
         if "rent_usd6" in own:
-            outlook = replace(outlook, basis=Basis.OWN, outside_usd6=0, tokens=tokens)
+            outlook = replace(
+                outlook, basis=Basis.OWN, outside_usd6=0, tokens=tokens, based_on=None
+            )
         if own:
             keys = ", ".join(term.key for field, term in _OWN.values() if field in own)
             outlook = replace(outlook, notes=(f"Your own figures replace: {keys}.", *self.notes))

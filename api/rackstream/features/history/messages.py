@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Final
 
 from rackstream.domain.revenue.track_record import Outage
 from rackstream.features.history.reader import Period
+from rackstream.features.income.status import describe_hours
 from rackstream.formatting import SECONDS_A_DAY, cents, counted, dollars, yearly
 from rackstream.types import EPOCH_SECONDS
 
@@ -38,11 +38,11 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
 
 
 def describe_outages(outages: Sequence[Outage]) -> list[str]:
-    """Describe the longest outages, oldest first, and count the others."""
-    longest = sorted(outages, key=lambda outage: -outage.seconds)[:OUTAGES_SHOWN]
-    lines = [_describe(outage) for outage in sorted(longest)]
-    if others := len(outages) - len(longest):
-        lines.append(f"And {counted(others, 'other outage')}, none of them longer.")
+    """Describe the outages that lost the most GPU time, oldest first, and count the others."""
+    worst = sorted(outages, key=lambda outage: -outage.lost_gpu_seconds)[:OUTAGES_SHOWN]
+    lines = [_describe(outage) for outage in sorted(worst)]
+    if others := len(outages) - len(worst):
+        lines.append(f"And {counted(others, 'other outage')}, none of them worse.")
     return lines
 
 
@@ -50,9 +50,10 @@ def _describe(outage: Outage) -> str:
     length = counted(outage.seconds // EPOCH_SECONDS, "hour")
     if outage.seconds >= 2 * SECONDS_A_DAY:
         length = counted(outage.seconds // SECONDS_A_DAY, "day")
-    ends = (datetime.fromtimestamp(second, UTC) for second in (outage.start, outage.end - 1))
-    days = dict.fromkeys(f"{end.day} {end:%b %Y}" for end in ends)
-    return f"Outage of {length}: {' to '.join(days)}."
+    days = describe_hours(range(outage.start // EPOCH_SECONDS, outage.end // EPOCH_SECONDS))
+    kind = "Partial outage" if outage.gpu_time.available_gpu_seconds else "Outage"
+    lost = counted(-(-outage.lost_gpu_seconds // EPOCH_SECONDS), "GPU-hour")
+    return f"{kind} of {length}: {days}. {lost} lost."
 
 
 def _percent(bps: int | None) -> str:

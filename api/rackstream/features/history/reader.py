@@ -10,7 +10,15 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.views import Block
-from rackstream.domain.revenue.track_record import GpuTime, Outage, Work
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.domain.revenue.ledger.work import GpuTime, overlap
+from rackstream.domain.revenue.track_record import (
+    Outage,
+    is_disrupted,
+    is_down,
+    outages,
+    rent_trend_bps,
+)
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.books import Books, BooksReader, Dated, in_periods, sum_of
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
@@ -18,7 +26,7 @@ from rackstream.features.outlooks.delivery import Delivery
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.formatting import SECONDS_A_DAY, UNIT, month_starts
 from rackstream.kit.caches import cached
-from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
+from rackstream.types import EPOCH_SECONDS, ClusterId
 
 DAYS: Final = 30
 
@@ -49,6 +57,7 @@ class History:
     months: Sequence[Period] = ()
     days: Sequence[Period] = ()
     outages: Sequence[Outage] = ()
+    disruptions: Sequence[Outage] = ()
     rent_trend_bps: int | None = None
     forecast: Delivery | None = None
 
@@ -82,7 +91,7 @@ class HistoryReader:
             self._books.read(reading, cluster_id),
             self._outlooks.read(reading, cluster_id),
         )
-        work = Work(Epoch(registered.first_epoch), lifetime.measured, lifetime.unrelated)
+        ledger = await self._payers.lifetime_ledger(reading, cluster_id)
         paid_at = [payment.epoch * EPOCH_SECONDS for payment in lifetime.payments]
         first = min(registered.first_epoch * EPOCH_SECONDS, block.time, *paid_at)
         last = block.time
@@ -92,14 +101,15 @@ class HistoryReader:
         last_day = last // SECONDS_A_DAY
         midnights = [day * SECONDS_A_DAY for day in range(last_day - DAYS + 1, last_day + 2)]
         starts = month_starts(first, last)
-        past = _Past(lifetime, work, books, block.time)
+        past = _Past(lifetime, ledger, books, block.time)
         return History(
             block=block,
             cluster_id=cluster_id,
             months=list(past.periods(starts)),
             days=list(past.periods(midnights)),
-            outages=list(work.outages()),
-            rent_trend_bps=work.rent_trend_bps(starts),
+            outages=list(outages(lifetime.measured, is_down)),
+            disruptions=list(outages(lifetime.measured, is_disrupted)),
+            rent_trend_bps=rent_trend_bps(ledger, starts),
             forecast=prospects.delivery,
         )
 
@@ -107,7 +117,7 @@ class HistoryReader:
 @dataclass(frozen=True)
 class _Past:
     lifetime: Lifetime
-    work: Work
+    ledger: Ledger
     books: Books
     now: int
 
@@ -117,19 +127,18 @@ class _Past:
         ends = [min(bound - 1, self.now) for bound in bounds]
         received = Counter[int]()
         for paid in self.lifetime.payments:
-            received[bisect_right(epochs, paid.epoch) - 1] += paid.amount_usd6 - paid.fees_usd6
-        gpu_times = self.work.gpu_times(epochs)
-        earned = self.work.earned_usd6(epochs)
-        rents = self.work.rents_down(epochs)
+            received[bisect_right(epochs, paid.epoch) - 1] += paid.net_usd6
+        last_epoch = self.books.cluster.registered.last_epoch or self.ledger.life.stop
         debts = self.books.debts_up(ends[1:])
         _earlier, *distributed = in_periods(self.books.distributions, ends)
         for index, events in enumerate(distributed):
+            hours = range(epochs[index], epochs[index + 1])
             yield Period(
                 start=bounds[index],
-                gpu_time=gpu_times[index],
+                gpu_time=self.ledger.work.gpu_time(hours),
                 income_usd6=received[index],
-                earned_usd6=earned[index],
-                rent_usd6=rents[index],
+                earned_usd6=self.ledger.earnings.usd6(overlap(hours, range(last_epoch + 1))),
+                rent_usd6=self.ledger.rent_down_usd6(hours),
                 costs_usd6=sum_of(events, "operatorUsd6"),
                 lenders_usd6=sum_of(events, "tranchesUsd6"),
                 reserve_usd6=sum_of(events, "reserveUsd6"),

@@ -38,16 +38,18 @@ class ListedMonth(MonthFields):
 
 
 class ListedOutage(Row):
-    """Consecutive hours in which less than half of the GPU time was available."""
+    """Consecutive hours in which GPUs were down. Times are Unix seconds."""
 
     start: int
     end: int
+    lost_gpu_seconds: int
 
 
 class HistoryFields(Model):
     block: AnswerBlock
     cluster_id: int
-    outages: list[ListedOutage]
+    outages: list[ListedOutage] = Field(description="Periods with less than 50 % availability.")
+    disruptions: list[ListedOutage] = Field(description="Periods with less than 90 % availability.")
     rent_trend_bps: int | None = Field(
         description="The rent's measured annual change; null before four whole months."
     )

@@ -30,7 +30,7 @@ def history_parts(history: History) -> list[RenderableType]:
         for row in zip(months, *(columns[name] for name in names), strict=True):
             table.add_row(*row)
         parts.append(table)
-    parts += [TIMING, *describe_outages(history.outages)]
+    parts += [TIMING, *describe_outages(history.disruptions)]
     if history.rent_trend_bps is not None:
         parts.append(describe_trend(history.rent_trend_bps))
     return [*parts, *delivery_parts(history.forecast)]

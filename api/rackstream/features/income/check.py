@@ -31,7 +31,7 @@ class IncomeCheckAnswer(Model):
 
     result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")
     is_warning: bool = Field(
-        description="`low`, or `unchecked` after 45 days (120 if the income is only in doubt)."
+        description="True if the income is low, or if mostly idle GPUs earn far below the forecast."
     )
     text: str
     yardstick: Basis | None = Field(description="The source of the expected rent.")
@@ -70,10 +70,7 @@ def describe_check(check: IncomeCheck) -> str:
     if check.yardstick is None:
         return _NO_YARDSTICK
     if not check.days:
-        return (
-            "The income is not checked: no busy GPU-hours are measured whose income is due. A"
-            " month’s income is due ten days after its end."
-        )
+        return "The income is not checked: no busy GPU-hours are measured whose income is due."
     first, last = (utc(day * SECONDS_A_DAY)[:10] for day in (check.days[0], check.days[-1]))
     text = (
         f"The cluster received {dollars(check.received_usd6, decimals=0)} for"
@@ -97,6 +94,11 @@ def describe_check(check: IncomeCheck) -> str:
         return f"{text} Income above that could be withheld unseen, as rented GPUs are often idle."
     if check.yardstick is Basis.HISTORY:
         return f"{_NO_YARDSTICK} {text}"
+    if check.is_plausible:
+        return (
+            "The payments are high enough for the days that they state. They arrive too late or too"
+            " rarely to confirm those days."
+        )
     return (
         f"The income is not confirmed. {text} Few sales, late or rare payments, and income that"
         " was not passed on look alike."

@@ -84,6 +84,11 @@ async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> No
 )
 @click.option("--first-day", type=UtcTime(), help="The first day that the payment is for.")
 @click.option("--last-day", type=UtcTime(), help="The last day. One date alone means that day.")
+@click.option(
+    "--one-off",
+    is_flag=True,
+    help="Mark it as income that will not recur, such as insurance. Estimates leave it out.",
+)
 @click.option("--model", help="For inference sold by invoice: the model. It becomes public.")
 @click.option("--input-tokens", type=click.IntRange(0), help="The model's input tokens.")
 @click.option("--output-tokens", type=click.IntRange(0), help="The model's output tokens.")
@@ -111,6 +116,7 @@ async def pay(
         reference=reference,
         days=purpose.days(),
         note=purpose.note(),
+        is_one_off=purpose.one_off,
     )
     if sent := await run.send(plan):
         tx_hash = to_hex(sent.receipt.tx_hash)

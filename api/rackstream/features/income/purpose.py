@@ -9,6 +9,7 @@ from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.errors import InvalidInput
 from rackstream.features.income.statements.lines import describe_days
 from rackstream.formatting import SECONDS_A_DAY
+from rackstream.option_names import switch
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,12 +22,17 @@ class Purpose:
     input_tokens: int | None = None
     output_tokens: int | None = None
     requests: int | None = None
+    one_off: bool = False
 
     def days(self) -> range | None:
         """Return the days since 1970. One date alone means that day. Raises InvalidInput."""
         times = [time for time in (self.first_day, self.last_day) if time is not None]
         if not times:
             return None
+        if self.one_off:
+            raise InvalidInput(
+                f"a one-off payment covers no days: leave out the days, or {switch('one_off')}"
+            )
         days = range(times[0] // SECONDS_A_DAY, times[-1] // SECONDS_A_DAY + 1)
         if not days:
             first = describe_days(range(days.start, days.start + 1))

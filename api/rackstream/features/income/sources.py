@@ -17,29 +17,36 @@ from rackstream.audit.revenue_auditor import (
 )
 from rackstream.chain import roles
 from rackstream.chain.contracts import Contract, DecodedEvent, RelatedParties, totals
+from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.domain.revenue.income_check import HISTORY_DAYS, Day, income_days
-from rackstream.domain.revenue.income_sources import (
+from rackstream.domain.revenue.income_check import HISTORY_DAYS, Day, checked_days, income_days
+from rackstream.domain.revenue.ledger.income_sources import (
     IncomeSources,
     income_sources,
     unrelated_payments,
 )
+from rackstream.domain.revenue.ledger.ledger import MEMORY_DAYS, Ledger
 from rackstream.domain.revenue.outside_income import unpack_line
-from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.domain.revenue.prepayments import Prepaid
+from rackstream.domain.revenue.revenue_audit import Payment, Relation
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.clusters.gpu_models import usual_rent_usd6
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.registry import vehicle_at
 from rackstream.kit.caches import cached, in_time
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.types import DAY_HOURS, Address, ClusterId, Epoch
 
 READINGS_KEPT: Final = 200
 
 _ANCHOR_HOURS: Final = 48
 """The report before a period anchors the check for omitted ones. It is usually this recent."""
+
+_KEPT_DAYS: Final = (HISTORY_DAYS, MEMORY_DAYS // 2, MEMORY_DAYS)
+"""The lengths of history to choose from. Only a cluster that is paid slowly needs a long one."""
 
 _Read = TypeVar("_Read")
 
@@ -52,17 +59,19 @@ OFFICES: Final = {
 
 @dataclass(frozen=True, eq=False)
 class Payers:
-    """A cluster's income by payer, as of one block. `measured` has the final hourly metrics for
-    `days`. `related` has the addresses of the cluster's officers and declared related parties.
-    `unrelated` has the recent payments that count as income."""
+    """A cluster's income by payer, and its ledger, as of one block. `related` has the addresses of
+    the cluster's officers and declared related parties."""
 
     reading: BlockReader
     income: IncomeSources
     days: Sequence[Day]
-    measured: Mapping[Epoch, ClusterFigures]
+    ledger: Ledger
     offices: Mapping[str, list[Address]]
     related: frozenset[Address]
-    unrelated: Sequence[Payment] = ()
+
+    @property
+    def measured(self) -> Mapping[Epoch, ClusterFigures]:
+        return self.ledger.measured
 
 
 @dataclass(frozen=True)
@@ -72,6 +81,16 @@ class Lifetime:
     measured: Mapping[Epoch, ClusterFigures]
     payments: Sequence[Payment]
     unrelated: Sequence[Payment]
+
+
+@dataclass(frozen=True)
+class _Parties:
+    offices: Mapping[str, list[Address]]
+    officers: set[Address]
+    relations: Sequence[Relation]
+
+    def unrelated(self, payments: Sequence[Payment]) -> list[Payment]:
+        return unrelated_payments(payments, self.relations, self.officers)
 
 
 class PayerReader:
@@ -85,7 +104,7 @@ class PayerReader:
         self._finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
         self._recent: dict[int, tuple[float, BlockReader]] = {}
-        self._history: dict[ClusterId, ClusterHistory] = {}
+        self._history: dict[tuple[ClusterId, int | None], ClusterHistory] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
         """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
@@ -105,40 +124,56 @@ class PayerReader:
 
     @cached(READINGS_KEPT)
     async def _read(self, reading: BlockReader, cluster_id: ClusterId) -> Payers:
+        for days in _KEPT_DAYS:
+            payers = await self._read_days(reading, cluster_id, days)
+            if _days_needed(payers.ledger) <= days:
+                break
+        return payers
+
+    async def _read_days(self, reading: BlockReader, cluster_id: ClusterId, days: int) -> Payers:
         platform = self._platform
         block = reading.block
-        at = block.number
-        now = epoch_at(block.time)
+        auditor = RevenueAuditor(platform, cluster_id, self._finds_payers)
+        (measured, payments), parties, cluster, prepaid = await asyncio.gather(
+            self._history_of(cluster_id, days).until(block, auditor),
+            self._parties(cluster_id, block.number),
+            reading.cluster(cluster_id),
+            read_prepaid(platform, cluster_id, block),
+        )
+        ledger = _ledger(cluster, block, measured, parties.unrelated(_whole(payments, prepaid)))
+        hours = await CrossChecks(platform).metered(cluster_id, measured, block.number)
+        related = (relation.account for relation in parties.relations)
+        return Payers(
+            reading=reading,
+            income=income_sources(ledger, payments, parties.relations, parties.officers),
+            days=income_days(ledger, hours, parties.unrelated(payments)),
+            ledger=ledger,
+            offices=parties.offices,
+            related=frozenset(parties.officers).union(related),
+        )
+
+    async def lifetime_ledger(self, reading: BlockReader, cluster_id: ClusterId) -> Ledger:
+        block = reading.block
+        lifetime, parties, cluster, prepaid = await asyncio.gather(
+            self.lifetime(block, cluster_id),
+            self._parties(cluster_id, block.number),
+            reading.cluster(cluster_id),
+            read_prepaid(self._platform, cluster_id, block),
+        )
+        payments = parties.unrelated(_whole(lifetime.payments, prepaid))
+        return _ledger(cluster, block, lifetime.measured, payments)
+
+    async def _parties(self, cluster_id: ClusterId, at: int) -> _Parties:
         history = self._history_of(cluster_id)
-        (measured, payments), declared, grants, (first, _), issuer = await asyncio.gather(
-            history.until(block, RevenueAuditor(platform, cluster_id, self._finds_payers)),
-            history.relations.until(at),
-            history.grants.until(at),
-            platform.registry.epoch_range(cluster_id, block=at),
-            self.issuer(cluster_id, at),
+        declared, grants, issuer = await asyncio.gather(
+            history.relations.until(at), history.grants.until(at), self.issuer(cluster_id, at)
         )
         offices = issuer | {office: [] for office in OFFICES.values()}
         for event in grants:
             holders = offices[OFFICES[event.fields["roleId"] >> 32]]
             holders[:] = [account for account in holders if account != event.fields["account"]]
             holders += [event.fields["account"]] if event.name == "RoleGranted" else []
-        officers = _officers(grants, issuer)
-        relations = relations_of(declared)
-        first = Epoch(first or now)
-        income = income_sources(first, now, measured, payments, relations, officers)
-        hours = await CrossChecks(platform).metered(cluster_id, measured, at)
-        unrelated = unrelated_payments(payments, relations, officers)
-        days = income_days(first, now, hours, unrelated)
-        related = frozenset(officers).union(relation.account for relation in relations)
-        return Payers(
-            reading=reading,
-            income=income,
-            days=days,
-            measured=measured,
-            offices=offices,
-            related=related,
-            unrelated=unrelated,
-        )
+        return _Parties(offices, _officers(grants, issuer), relations_of(declared))
 
     async def officers(self, cluster_id: ClusterId, at: int) -> set[Address]:
         """Read the accounts that have, or once had, a role in the cluster."""
@@ -147,24 +182,17 @@ class PayerReader:
 
     async def lifetime(self, block: Block, cluster_id: ClusterId) -> Lifetime:
         """Read all hours and payments of a cluster. Later calls read only the new blocks."""
-        history = await self._whole_history_of(cluster_id)
         auditor = RevenueAuditor(self._platform, cluster_id, finds_payers=True)
-        (measured, payments), declared, officers = await asyncio.gather(
-            history.until(block, auditor),
-            self._history_of(cluster_id).relations.until(block.number),
-            self.officers(cluster_id, block.number),
+        (measured, payments), parties = await asyncio.gather(
+            self._history_of(cluster_id, None).until(block, auditor),
+            self._parties(cluster_id, block.number),
         )
-        unrelated = unrelated_payments(payments, relations_of(declared), officers)
-        return Lifetime(measured, payments, unrelated)
+        return Lifetime(measured, payments, parties.unrelated(payments))
 
-    @cached()
-    async def _whole_history_of(self, cluster_id: ClusterId) -> ClusterHistory:
-        return ClusterHistory(self._platform, cluster_id, kept_days=None)
-
-    def _history_of(self, cluster_id: ClusterId) -> ClusterHistory:
-        if cluster_id not in self._history:
-            self._history[cluster_id] = ClusterHistory(self._platform, cluster_id)
-        return self._history[cluster_id]
+    def _history_of(self, cluster_id: ClusterId, days: int | None = HISTORY_DAYS) -> ClusterHistory:
+        if (cluster_id, days) not in self._history:
+            self._history[cluster_id, days] = ClusterHistory(self._platform, cluster_id, days)
+        return self._history[cluster_id, days]
 
     @cached()
     async def issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
@@ -184,9 +212,38 @@ def _officers(grants: Sequence[DecodedEvent], issuer: Mapping[str, list[Address]
     return {event.fields["account"] for event in grants}.union(*issuer.values())
 
 
-def _is_kept(payment: Payment, oldest: Epoch) -> bool:
-    """An old statement's line can be for recent days, but an old release cannot."""
-    return payment.epoch >= oldest or (payment.period is not None and payment.prepaid_in is None)
+def _whole(payments: Sequence[Payment], prepaid: Prepaid) -> list[Payment]:
+    """Replace releases, which can come at any time, by their prepayments."""
+    whole = (prepayment.as_payment(prepaid.now) for prepayment in prepaid.prepayments)
+    return [*(paid for paid in payments if paid.prepaid_in is None), *whole]
+
+
+def _ledger(
+    cluster: ClusterReading,
+    block: Block,
+    measured: Mapping[Epoch, ClusterFigures],
+    payments: Sequence[Payment],
+) -> Ledger:
+    now = epoch_at(block.time)
+    return Ledger(
+        life=range(cluster.registered.first_epoch or now, now),
+        measured=measured,
+        payments=payments,
+        usual_usd6=cluster.spec.gpu_count * usual_rent_usd6(cluster.spec.gpu_model),
+    )
+
+
+def _days_needed(ledger: Ledger) -> int:
+    """Return how many days of hourly reports the estimate, the check and the status need."""
+    oldest_day = min(ledger.reports_needed_from // DAY_HOURS, checked_days(ledger).start)
+    return ledger.life.stop // DAY_HOURS - oldest_day
+
+
+def _is_kept(payment: Payment, oldest: Epoch, oldest_direct: Epoch) -> bool:
+    """Direct payments are kept for longer, as they show the customers' rhythm."""
+    if payment.is_automatic or payment.prepaid_in is not None:
+        return payment.epoch >= oldest
+    return max(payment.epoch, payment.days.stop * DAY_HOURS) > oldest_direct
 
 
 @dataclass(frozen=True)
@@ -201,13 +258,12 @@ class _Progress:
 
 class ClusterHistory:
     """A cache of one cluster's payments, measured hours, roles and related parties. Hours and
-    payments are dropped after `kept_days`, unless that is None."""
+    most payments are dropped after `kept_days`, unless that is None."""
 
-    def __init__(
-        self, platform: Platform, cluster_id: ClusterId, kept_days: int | None = HISTORY_DAYS
-    ) -> None:
+    def __init__(self, platform: Platform, cluster_id: ClusterId, kept_days: int | None) -> None:
         self._kept_days = kept_days
         self._client = platform.client
+        self._prepayments = platform.find(Prepayments)
         related = platform.get(RelatedParties)
         start = platform.block_of("RelatedParties")
         self.relations = FollowedEvents(related, RELATION_EVENTS, start, [word(cluster_id)])
@@ -230,10 +286,11 @@ class ClusterHistory:
         today = epoch_at(block.time) // 24
         first_day = 0 if self._kept_days is None else max(today - self._kept_days, 0)
         oldest = Epoch(24 * first_day)
+        oldest_direct = Epoch(max(min(oldest, DAY_HOURS * (today - MEMORY_DAYS)), 0))
         async with self._turn:
             if self._last and await self._client.continues(self._last, block):
                 known = self._progress
-                since = income_since = self._last.number + 1
+                since = direct_since = income_since = self._last.number + 1
                 if since > to:
                     return known.measured, known.payments
             else:
@@ -242,6 +299,7 @@ class ClusterHistory:
                     Epoch(max(oldest - _ANCHOR_HOURS, 0)), block, since - 1
                 )
                 known = _Progress(last_hour=await anext(earlier, None))
+                direct_since = await auditor.first_block(oldest_direct, block)
                 # A statement's line can be for days long after its payment.
                 income_since = 0
             final, income = await asyncio.gather(
@@ -251,15 +309,19 @@ class ClusterHistory:
             relevant = [
                 event
                 for event in income
-                if event.log.block_number >= since or unpack_line(event.fields["ref"])
+                if event.log.block_number >= (since if self._is_release(event) else direct_since)
+                or unpack_line(event.fields["ref"])
             ]
             payments = known.payments + await auditor.paid(relevant, since, to)
             measured = known.measured | measured_in(final)
             self._progress = _Progress(
                 measured={epoch: hour for epoch, hour in measured.items() if epoch >= oldest},
-                payments=[paid for paid in payments if _is_kept(paid, oldest)],
+                payments=[paid for paid in payments if _is_kept(paid, oldest, oldest_direct)],
                 last_hour=final[-1] if final else known.last_hour,
                 last_income=income[-1] if income else known.last_income,
             )
             self._last = block
             return self._progress.measured, self._progress.payments
+
+    def _is_release(self, income: DecodedEvent) -> bool:
+        return self._prepayments is not None and income.fields["payer"] == self._prepayments.address

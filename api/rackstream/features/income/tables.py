@@ -10,8 +10,8 @@ from rich.markup import escape
 from rich.table import Table
 
 from rackstream.chain.views import WaterfallState
+from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.revenue.revenue_audit import AuditedHour, is_billing_known
-from rackstream.domain.revenue.track_record import GpuTime
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.reader.figures import ClusterPage

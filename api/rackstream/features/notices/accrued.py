@@ -6,7 +6,6 @@ from typing import Final
 
 from rackstream.chain.views import EARNED_SCALE, ClusterStatus
 from rackstream.domain.revenue.accrued_income import AccruedIncome, Deductions, accrued_income
-from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.auctions.waiting import WaitingReader
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
@@ -42,8 +41,7 @@ class AccruedReader:
         reserve_usd6 = income.reserve_assigned - income.reserve_drawn
         deferred_usd6 = income.holders_assigned - income.holders_streamed
         return accrued_income(
-            payers.unrelated,
-            range(cluster.registered.first_epoch, epoch_at(reading.block.time)),
+            payers.ledger,
             supply=cluster.share.supply,
             streaming_usd6=cluster.share.stream.unstreamed // EARNED_SCALE + deferred_usd6,
             waiting_usd6=waiting.total_usd6,

@@ -1,16 +1,22 @@
-"""Finds a benchmark for a cluster's income, and checks the income against it."""
+"""Finds a benchmark for a cluster's income, checks the income, and warns of problems."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Yardstick, check_income
-from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.revenue.ledger.status import IncomeStatus, State, income_status
 from rackstream.features.clusters.outlook import RENT_CHANGES_BPS
 from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.income.check import describe_warning
 from rackstream.features.income.sources import READINGS_KEPT, Payers
+from rackstream.features.income.status import status_details, status_title
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.price_index import gpu_prices
+from rackstream.features.notices.notice import INFO, WARNING, Action, Kind, Notice
 from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
 from rackstream.kit.caches import cached
+from rackstream.types import ClusterId
 
 
 class IncomeChecker:
@@ -23,10 +29,13 @@ class IncomeChecker:
     @cached(READINGS_KEPT)
     async def check(self, payers: Payers, cluster_id: int) -> IncomeCheck:
         cluster = await payers.reading.cluster(cluster_id)
-        now = epoch_at(payers.reading.block.time)
-        age_days = max(now - (cluster.registered.first_epoch or now), 0) // 24
         yardstick = await self._forecast(payers, cluster) or await self._index(payers, cluster)
-        return check_income(payers.days, age_days, yardstick)
+        return check_income(payers.ledger, payers.days, yardstick)
+
+    @cached(READINGS_KEPT)
+    async def status(self, payers: Payers, cluster_id: int) -> IncomeStatus:
+        check = await self.check(payers, cluster_id)
+        return income_status(payers.ledger, is_low=check.is_warning)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
         """Use the offering's rent forecast as the benchmark. The rent falls each year, by the rate
@@ -63,3 +72,24 @@ class IncomeChecker:
         ]
         median = gpu_prices(others, cluster.spec.gpu_model)[0].median_usd6
         return Yardstick(Basis.INDEX, median) if median else None
+
+
+def warn_income(
+    cluster_id: ClusterId, status: IncomeStatus, check: IncomeCheck
+) -> Iterator[Notice]:
+    """Yield the income status if it is a warning, or else a note if the income is unchecked."""
+    action = Action(
+        "See who pays", f"/cluster/{cluster_id}#payers", f"rackstream cluster view {cluster_id}"
+    )
+    if status.is_warning:
+        sentences = status_details(status)
+        if check.is_warning and status.state is not State.NO_INCOME:
+            sentences.append(describe_warning(check))
+        text = " ".join(sentences)
+        key = status.paid_until if status.state is State.OVERDUE else ""
+        headline = status_title(status)
+        yield Notice(
+            Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key, headline=headline
+        )
+    elif check.is_in_doubt:
+        yield Notice(Kind.UNCHECKED_INCOME, INFO, cluster_id, describe_warning(check), action)

@@ -9,7 +9,6 @@ from typing import Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import ClusterSpec, ClusterStatus
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.revenue.track_record import is_down
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -23,7 +22,6 @@ from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.auctions.waiting import Waiting
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.features.income.check import describe_warning
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
@@ -106,14 +104,6 @@ def warn_state(cluster: ClusterReading, unbooked_usd6: int = 0) -> Iterator[Noti
                 f" {dollars(unbooked_usd6)} more."
             )
         yield Notice(Kind.STALE, WARNING, cluster.id, text, action, since=since, key=epoch)
-
-
-def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
-    if check.is_warning:
-        action = _see(cluster_id, "See who pays", "#payers", "cluster view")
-        text = describe_warning(check)
-        kind = Kind.UNPAID_HOURS if check.result is Result.LOW else Kind.UNCHECKED_INCOME
-        yield Notice(kind, WARNING, cluster_id, text, action)
 
 
 def warn_outage(

@@ -105,6 +105,7 @@ class Notice:
         text: One or two sentences. They never quote untrusted text.
         since: The time at which the notice began to apply, if the chain records it.
         key: Makes `id` unique among past and present notices of this kind and cluster.
+        headline: Replaces the kind's name in titles and lists.
     """
 
     kind: Kind
@@ -116,10 +117,15 @@ class Notice:
     deadline: int | None = None
     since: int | None = None
     key: object = ""
+    headline: str = ""
+
+    @property
+    def label(self) -> str:
+        return self.headline or str(self.kind)
 
     @property
     def code(self) -> str:
-        """The kind in JSON. Both warnings of the income check have the same one."""
+        """The kind in JSON. Both notices about income have the same one."""
         return "unpaid-hours" if self.kind is Kind.UNCHECKED_INCOME else self.subkind
 
     @property
@@ -137,7 +143,7 @@ class Notice:
 
     @property
     def title(self) -> str:
-        return f"Cluster {self.cluster_id}: {self.kind}" if self.cluster_id else str(self.kind)
+        return f"Cluster {self.cluster_id}: {self.label}" if self.cluster_id else self.label
 
     @property
     def term(self) -> str:
@@ -154,6 +160,6 @@ def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
     return sorted(notices, key=lambda notice: (-notice.severity, notice.deadline or LAST_DATE))
 
 
-def marks(notices: Iterable[Notice]) -> list[Kind]:
-    """Return the distinct kinds of all warnings and alerts, to label a cluster in a list."""
-    return list(dict.fromkeys(notice.kind for notice in notices if notice.severity))
+def marks(notices: Iterable[Notice]) -> list[str]:
+    """Return the distinct labels of all warnings and alerts, for a list of clusters."""
+    return list(dict.fromkeys(notice.label for notice in notices if notice.severity))

@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Literal
+from typing import Final, Literal
 
 from rackstream.chain.plan import Party
 from rackstream.domain.attestation.promise import Level
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
+from rackstream.domain.revenue.ledger.status import IncomeStatus
 from rackstream.features.clusters.reader.assurance import Assurance
+from rackstream.features.income.status import status_details, status_title
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.notices.notice import Kind, Notice
 from rackstream.features.offerings.reader.offerings import OfferingReading
@@ -46,10 +48,14 @@ class Protection:
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 
+LOADING: Final = Protection(
+    "income", Standing.CAUTION, "Income not checked", "It is still loading."
+)
+
+
 def not_noticed(protections: Sequence[Protection], notices: Sequence[Notice]) -> list[Protection]:
     """Leave out the income protection if a notice already says the same."""
-    kinds = Kind.UNPAID_HOURS, Kind.UNCHECKED_INCOME
-    if any(notice.kind in kinds for notice in notices):
+    if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
         return [protection for protection in protections if protection.topic != "income"]
     return list(protections)
 
@@ -96,16 +102,18 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
     return Protection("income", Standing.CAUTION, "Not running yet", text)
 
 
-def assess_income(check: IncomeCheck | None) -> Protection:
-    """Assess a live cluster's income. `check` is None while payments are being read."""
-    if check and check.result is Result.MATCHES:
-        text = "No income seems to be withheld. This does not mean that a forecast was met."
-        return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
-    if check and check.result is Result.LOW:
-        text = "It is far below what the GPUs’ work is worth."
-        return Protection("income", Standing.WARNING, "Income is low", text)
-    standing = Standing.WARNING if check and check.is_warning else Standing.CAUTION
-    return Protection("income", standing, "Income not checked", "The operator could withhold some.")
+def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
+    """State a live cluster's income status."""
+    sentences = status_details(status)
+    if status.is_warning:
+        standing = Standing.WARNING
+    elif check.result is Result.MATCHES:
+        standing = Standing.PROTECTED
+        sentences.append("The income matches the busy hours.")
+    else:
+        standing = Standing.CAUTION
+        sentences.append("Nothing confirms that the operator passes on all income.")
+    return Protection("income", standing, status_title(status), " ".join(sentences))
 
 
 def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> Protection:

@@ -29,7 +29,7 @@ from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages, protections
 from rackstream.features.notices.accrued import AccruedReader
-from rackstream.features.notices.income_checks import IncomeChecker
+from rackstream.features.notices.income_checks import IncomeChecker, warn_income
 from rackstream.features.notices.notice import INFO, Notice, by_urgency
 from rackstream.features.notices.officers import OfficerReader
 from rackstream.features.notices.protections import Protection, Standing
@@ -138,7 +138,10 @@ class NoticeReader:
             self.loans.loans(reading, cluster_id),
             self._lock_ups(reading.block, cluster.share.address),
         )
-        check = await self.income.check(payers, cluster_id) if payers and is_live else None
+        income = protections.LOADING if is_live else protections.assess_unbuilt(offering)
+        if is_live and payers:
+            check = await self.income.check(payers, cluster_id)
+            income = protections.assess_income(await self.income.status(payers, cluster_id), check)
         awaits_gpus = False
         if offering and lock_ups and (offering.awaits_gpus or not is_live):
             # Until the GPUs are accepted, a provisional lock-up hides the agreed ones.
@@ -148,7 +151,7 @@ class NoticeReader:
         found = [
             protections.assess_gpus(cluster.assurance),
             protections.assess_rights(offering, party),
-            protections.assess_income(check) if is_live else protections.assess_unbuilt(offering),
+            income,
             protections.assess_rank(loans, party, has_tranches=bool(tranches)),
             protections.assess_exit(offering, party, lock_ups, awaits_gpus=awaits_gpus),
         ]
@@ -219,9 +222,10 @@ class NoticeReader:
         notices = list(messages.warn_bonds(cluster_id, bonds))
         if payers is None:
             return [*notices, messages.not_checked(cluster_id, "uptime and income", INFO)]
+        status = await self.income.status(payers, cluster_id)
         return [
             *notices,
-            *messages.warn_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id)),
+            *warn_income(cluster_id, status, await self.income.check(payers, cluster_id)),
             *messages.warn_outage(cluster_id, {**payers.measured, **posted}),
             *messages.warn_offices(cluster_id, payers.offices),
         ]

@@ -6,10 +6,12 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Final
 
-from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.outlook import MONTH_HOURS, Debt
-from rackstream.features.clusters.outlook import Forecast, forecast_outlook, new_deal
+from rackstream.features.clusters.outlook import Forecast, Outlook, forecast_outlook, new_deal
 from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.income.status import describe_hours
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.features.trades.holder_income import operating_seconds
@@ -21,7 +23,7 @@ _TOLERANCE_PERCENT: Final = 5
 
 @dataclass(frozen=True, kw_only=True)
 class Delivery:
-    """Forecast and actual figures. Rent and utilisation are those of the last 30 days, and the
+    """Forecast and actual figures. Rent and utilisation are those of the outlook, and the
     income per share is the total since the start."""
 
     forecast_rent_usd6: int
@@ -31,7 +33,9 @@ class Delivery:
     forecast_per_share_usd6: int
     per_share_usd6: int
     revenue_bps: int
-    """The revenue of the last 30 days, as a part of the forecast's."""
+    """The estimated revenue, as a part of the forecast's."""
+    rent_period: str
+    utilisation_period: str
 
     @property
     def is_behind(self) -> bool:
@@ -53,8 +57,8 @@ class Delivery:
         return [
             (name, period, show(forecast), show(actual), _difference(actual, forecast))
             for name, period, show, (forecast, actual) in (
-                ("Rent per GPU-hour", "last 30 days", cents, rents),
-                ("Hours sold", "last 30 days", yearly, hours),
+                ("Rent per GPU-hour", self.rent_period, cents, rents),
+                ("Hours sold", self.utilisation_period, yearly, hours),
                 ("Income per share", "since the start", cents, incomes),
             )
         ]
@@ -65,18 +69,22 @@ def compare(
     sheet: TermSheet,
     loans: LoansReading | None,
     *,
-    income: IncomeSources,
-    rent_usd6: int,
+    ledger: Ledger,
+    outlook: Outlook,
 ) -> Delivery | None:
-    """Return None without a forecast, in the first 30 days, and after the retirement."""
+    """Return None without a forecast or an estimate, in the first 30 days, and once retired."""
     forecast = sheet.forecast
     hours = operating_seconds(cluster, sheet.now) // EPOCH_SECONDS
     supply = cluster.share.supply if cluster.share else 0
-    is_measured = hours >= WINDOW_HOURS and income.contracted_gpu_seconds
-    if not (forecast and forecast.price_usd6 and supply and is_measured):
+    estimate = ledger.estimate
+    if not (forecast and forecast.price_usd6 and supply and estimate and hours >= WINDOW_HOURS):
         return None
-    sold_hours = Fraction(income.hours * cluster.spec.gpu_count * forecast.utilisation_bps, BPS)
-    revenue_usd6 = income.customers_rate_usd6 + income.outside_rate_usd6
+    utilisation_bps = ledger.work.gpu_time(estimate.work_hours).utilisation_bps
+    if utilisation_bps is None:
+        return None
+    # The forecast was for the GPUs that investors paid for, even if some are lost.
+    gpus = (loans and loans.hardware.accepted_gpus) or cluster.spec.gpu_count
+    sold_gpus = Fraction(gpus * forecast.utilisation_bps, BPS)
     debts = [
         Debt(loan.service, loan.state.lent_usd6)
         for loan, limit in zip(loans.loans if loans else (), sheet.loans, strict=False)
@@ -84,12 +92,14 @@ def compare(
     ]
     return Delivery(
         forecast_rent_usd6=forecast.price_usd6,
-        rent_usd6=rent_usd6,
+        rent_usd6=outlook.assumed.rent_usd6,
         forecast_utilisation_bps=forecast.utilisation_bps,
-        utilisation_bps=income.busy_gpu_seconds * BPS // income.contracted_gpu_seconds,
+        utilisation_bps=utilisation_bps,
         forecast_per_share_usd6=_forecast_usd6(cluster, forecast, debts, hours) * UNIT // supply,
         per_share_usd6=cluster.income.holders_assigned * UNIT // supply,
-        revenue_bps=revenue_usd6 * BPS // (sold_hours * forecast.price_usd6),
+        revenue_bps=estimate.rate * BPS // (sold_gpus * forecast.price_usd6),
+        rent_period=describe_hours(estimate.hours),
+        utilisation_period=describe_hours(estimate.work_hours),
     )
 
 

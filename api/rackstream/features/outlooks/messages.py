@@ -7,7 +7,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from rackstream.domain.revenue.outlook import Case
-from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.outlook import RENT_CHANGES_BPS, Outlook, return_of
 from rackstream.features.income.check import describe_check, title_of
 from rackstream.formatting import CENT, counted, dollars, percent, price, utc
@@ -76,10 +75,6 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     until = found.contracted_until
     unpaid = found.income.unpaid_gpu_seconds
 
-    rent_usd6 = income.per_busy_hour_usd6
-    if rent_usd6 is not None and income.outside_until < epoch_at(found.block.time):
-        # The latest busy hours are not invoiced yet.
-        rent_usd6 = found.outlook.assumed.rent_usd6
     related = percent(income.related_usd6, income.total_usd6 or 1, decimals=1)
     outside = "reported by the operator"
     if income.covered_gpu_seconds:
@@ -117,7 +112,7 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
         ("Unknown payers", dollars(income.unknown_usd6), "they paid through a contract"),
         ("Rent under contract", dollars(found.contracted_usd6), booked),
         ("Busy, but not paid for yet", unpaid_hours, unpaid_note),
-        ("Revenue per busy GPU-hour", _cents(rent_usd6), "without related parties"),
+        ("Revenue per busy GPU-hour", _cents(income.per_busy_hour_usd6), "without related parties"),
     ]
 
 

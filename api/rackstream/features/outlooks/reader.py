@@ -1,7 +1,7 @@
 """Builds a cluster's outlook (its expected return) from figures on chain.
 
-A live cluster's outlook is based on its last 30 days and its debt. Until a cluster is live, its
-outlook is based on the issuer's forecast.
+A live cluster's outlook is based on the ledger's estimate and its debt. Until its first payment,
+the outlook is based on the issuer's forecast.
 """
 
 from __future__ import annotations
@@ -9,18 +9,19 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from fractions import Fraction
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.revenue.income_check import IncomeCheck
-from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
-from rackstream.domain.revenue.outlook import Assumptions, Deal, Debt
-from rackstream.domain.revenue.track_record import MIN_TREND_MONTHS, Work
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.income_sources import IncomeSources
+from rackstream.domain.revenue.ledger.status import IncomeStatus, is_starting
+from rackstream.domain.revenue.outlook import Deal, Debt
+from rackstream.domain.revenue.track_record import MIN_TREND_MONTHS, rent_trend_bps
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters import outlook as outlooks
 from rackstream.features.clusters.documents import Document
-from rackstream.features.clusters.outlook import Basis, Outlook
+from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.sources import READINGS_KEPT, PayerReader, Payers
 from rackstream.features.leases.reader.cache import LeaseCache
@@ -32,8 +33,9 @@ from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.features.outlooks.delivery import Delivery, compare
+from rackstream.features.outlooks.measured import measured_outlook, one_off_notes
 from rackstream.features.trades.reader import TradeCache
-from rackstream.formatting import UNIT, counted, dollars, month_starts, price
+from rackstream.formatting import UNIT, dollars, month_starts, price
 from rackstream.kit.caches import cached
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
@@ -43,6 +45,7 @@ class Prospects:
     """A cluster's outlook and its payers at a block.
 
     Attributes:
+        income_status: None unless the cluster is running.
         contracted_usd6: The rent for the remaining hours of leases, excluding related parties.
         contracted_until: The Unix time at which the last of these leases ends.
         index_usd6: The lease price index of the cluster's GPU model, if there is one.
@@ -53,6 +56,7 @@ class Prospects:
     outlook: Outlook
     income: IncomeSources
     income_check: IncomeCheck
+    income_status: IncomeStatus | None
     offices: Mapping[str, list[Address]]
     contracted_usd6: int
     contracted_until: int | None
@@ -96,9 +100,9 @@ class OutlookReader:
         first = Epoch(cluster.registered.first_epoch)
         if cluster.reports.meters.epoch - first < MIN_TREND_MONTHS * WINDOW_HOURS:
             return None
-        lifetime = await self.notices.payers.lifetime(payers.reading.block, cluster.id)
+        ledger = await self.notices.payers.lifetime_ledger(payers.reading, cluster.id)
         starts = month_starts(epoch_start(first), payers.reading.block.time)
-        return Work(first, lifetime.measured, lifetime.unrelated).rent_trend_bps(starts)
+        return rent_trend_bps(ledger, starts)
 
     @cached(READINGS_KEPT)
     async def _read(self, payers: Payers, cluster_id: int) -> Prospects:
@@ -119,7 +123,7 @@ class OutlookReader:
             awaits_gpus = offering is not None and offering.awaits_gpus
             debts = tuple(_debts(loans, sheet, awaits_gpus)) if loans and sheet else ()
             deal = _deal(cluster, debts, block.time)
-            outlook = _outlook(cluster, deal, payers.income, sheet, quotes.ask_usd6)
+            outlook = _outlook(cluster, deal, payers, sheet, quotes.ask_usd6)
         warnings = [outlook.warning] if outlook.warning else []
         if tranches and not loans:
             warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
@@ -151,14 +155,17 @@ class OutlookReader:
         delivery = None
         if sheet and sheet.forecast:
             forecast = Document.of(cluster_id, "forecast.toml", sheet.forecast.document)
-            rent_usd6 = outlook.assumed.rent_usd6
-            delivery = compare(cluster, sheet, loans, income=payers.income, rent_usd6=rent_usd6)
+            delivery = compare(cluster, sheet, loans, ledger=payers.ledger, outlook=outlook)
+        status = None
+        if cluster.registered.status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED):
+            status = await self.notices.income.status(payers, cluster_id)
         return Prospects(
             block=block,
             cluster_id=cluster_id,
             outlook=outlook,
             income=payers.income,
             income_check=income_check,
+            income_status=status,
             offices=offices,
             contracted_usd6=sum(lease.rent_from_usd6(now) for lease in leases),
             contracted_until=max(
@@ -218,62 +225,26 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
 def _outlook(
     cluster: ClusterReading,
     deal: Deal,
-    income: IncomeSources,
+    payers: Payers,
     sheet: TermSheet | None,
     ask_usd6: int | None,
 ) -> Outlook:
     cost_usd6 = cluster.spec.price_paid_usd6 * UNIT // deal.shares
     price_usd6 = ask_usd6 or (sheet.sale.price_usd6 if sheet else cost_usd6)
     forecast = sheet.forecast if sheet else None
-    is_starting = forecast and income.hours < WINDOW_HOURS and not income.total_usd6
-    if income.hours and cluster.reports.meters.epoch and not is_starting:
-        outlook = _measured(deal, price_usd6, income)
+    ledger = payers.ledger
+    if ledger.estimate and cluster.reports.meters.epoch:
+        outlook = measured_outlook(deal, price_usd6, ledger, ledger.estimate)
     else:
-        outlook = outlooks.forecast_outlook(deal, price_usd6, forecast)
-    notes = list(outlook.notes)
+        is_new = is_starting(ledger)
+        outlook = outlooks.forecast_outlook(deal, price_usd6, forecast if is_new else None)
+        if cluster.reports.meters.epoch:
+            outlook = replace(outlook, no_rent="There is no estimate until rent has been paid.")
+    notes = [*outlook.notes, *one_off_notes(ledger)]
+    if related_usd6 := payers.income.related_usd6:
+        notes.append(f"{dollars(related_usd6)} from related parties is left out.")
     if owed := sum(debt.owed_usd6 for debt in deal.debts):
         notes.append(f"Loans of {dollars(owed, decimals=0)}, drawn or planned, are paid first.")
     if not ask_usd6:
         notes.append("Too few shares are for sale to give a price, so it is that of their issue.")
     return replace(outlook, notes=tuple(notes))
-
-
-def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
-    """Build an outlook from measured income and energy. Assume that all busy hours were sold."""
-    # Leases also pay for GPUs that stand idle.
-    exact_bps = Fraction(income.busy_gpu_seconds * BPS, income.contracted_gpu_seconds or 1)
-    if exact_bps < 1:
-        exact_bps = Fraction(BPS)
-    busy_bps = int(exact_bps)
-    sold = income.hours * deal.terms.gpu_count * exact_bps
-    rent, outside = (
-        usd6 * BPS // sold // 100 * 100
-        for usd6 in (income.customers_rate_usd6, income.outside_rate_usd6)
-    )
-    if income.measured_hours:
-        span = deal.busy_wh - deal.idle_wh
-        idle_wh = income.energy_wh // income.measured_hours - span * busy_bps // BPS
-        deal = replace(deal, idle_wh=idle_wh, busy_wh=idle_wh + span)
-    notes = ["Rent and energy are measured over up to 30 days. Busy hours count as hours sold."]
-    if income.related_usd6:
-        notes.append(f"{dollars(income.related_usd6)} from related parties is left out.")
-    if outside and not rent:
-        notes.append(
-            "All income is invoiced outside the platform, so the whole return depends on the"
-            " operator passing it on."
-        )
-    elif outside:
-        notes.append(f"{price(outside)} of the rent is from outside, as reported by the operator.")
-    warning = None
-    if income.measured_hours < WINDOW_HOURS * 9 // 10:
-        hours = counted(income.measured_hours, "hour")
-        warning = f"Only {hours} of the last 30 days are measured: too little to rely on."
-    assumed = Assumptions(price_usd6, rent + outside, busy_bps)
-    return Outlook(
-        deal=deal,
-        assumed=assumed,
-        basis=Basis.MEASURED,
-        notes=tuple(notes),
-        warning=warning,
-        outside_usd6=outside,
-    )

@@ -9,8 +9,10 @@ from pydantic import Field
 from rackstream.domain.revenue.outlook import Case
 from rackstream.features.clusters.outlook import Basis, Outlook
 from rackstream.features.income.check import IncomeCheckAnswer, income_check_answer
+from rackstream.features.income.status import IncomeStatusAnswer, income_status_answer
 from rackstream.formatting import UNIT
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, Row, SignedInteger
+from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.features.outlooks.reader import Prospects
@@ -52,6 +54,8 @@ class OutlookAnswer(Model):
 
     block: AnswerBlock | None = Field(description="Null for a cluster's file.")
     basis: Basis = Field(description="The source of the rent and the hours sold.")
+    based_from: int | None = Field(description="The Unix time from which the rent was measured.")
+    based_until: int | None = Field(description="The Unix time until which the rent was measured.")
     price_usd6: BigInteger = Field(description="Price of a share.")
     rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour.")
     outside_usd6: BigInteger = Field(description="The part of the rent that the operator reported.")
@@ -73,11 +77,11 @@ class DeliveryAnswer(Model):
     """The issuer's forecast, next to what the cluster has delivered."""
 
     verdict: str
-    revenue_bps: int = Field(description="Revenue of the last 30 days ÷ the forecast's.")
+    revenue_bps: int = Field(description="The estimated revenue as a part of the forecast's.")
     forecast_rent_usd6: BigInteger
-    rent_usd6: BigInteger = Field(description="Per busy GPU-hour, in the last 30 days.")
+    rent_usd6: BigInteger = Field(description="The outlook's rent per busy GPU-hour.")
     forecast_utilisation_bps: int
-    utilisation_bps: int = Field(description="In the last 30 days.")
+    utilisation_bps: int = Field(description="The part of the GPU time that was busy.")
     forecast_per_share_usd6: BigInteger
     per_share_usd6: BigInteger = Field(description="The holders' income since the start.")
 
@@ -103,7 +107,9 @@ class PayersAnswer(Model):
     covered_usd6: BigInteger = Field(description="Income from outside that is for these hours.")
     covered_gpu_seconds: int = Field(description="The busy time in its periods.")
     offices: dict[str, list[Account]]
+    one_off_usd6: BigInteger = Field(description="The income that came as one-off payments.")
     income_check: IncomeCheckAnswer
+    income_status: IncomeStatusAnswer | None = Field(description="Null unless the cluster runs.")
 
 
 def outlook_answer(
@@ -126,10 +132,17 @@ def outlook_answer(
         block=found.block if found else None,
         index_usd6=found.index_usd6 if found else None,
         rent_trend_bps=rent_trend_bps,
+        based_from=outlook.based_on.start * EPOCH_SECONDS if outlook.based_on else None,
+        based_until=outlook.based_on.stop * EPOCH_SECONDS if outlook.based_on else None,
         cases=[answer_of(case) for case in outlook.cases],
     )
 
 
 def payers_answer(found: Prospects) -> PayersAnswer:
-    check = income_check_answer(found.income_check)
-    return PayersAnswer.from_record(found.income, found, block=found.block, income_check=check)
+    return PayersAnswer.from_record(
+        found.income,
+        found,
+        block=found.block,
+        income_check=income_check_answer(found.income_check),
+        income_status=found.income_status and income_status_answer(found.income_status),
+    )

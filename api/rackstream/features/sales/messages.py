@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from rackstream.domain.revenue.income_sources import IncomeSources
+from rackstream.domain.revenue.ledger.income_sources import IncomeSources
 from rackstream.domain.revenue.sales import Sales, SaleSource
 from rackstream.features.sales.reader import SalesReading
 
@@ -27,7 +27,9 @@ def describe_business(income: IncomeSources) -> str:
         "No recent sales": 0,
         "Sells inference": income.inference_usd6,
         "Leases out GPUs": income.leases_usd6,
-        "Bills customers directly": income.outside_rate_usd6 or income.outside_usd6,
+        "Bills customers directly": max(
+            income.direct_rate_usd6, income.outside_usd6 - income.one_off_usd6
+        ),
     }
     return max(sources, key=sources.__getitem__)
 

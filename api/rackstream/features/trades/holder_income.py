@@ -2,13 +2,14 @@
 
 The income is what the waterfall assigned to holders in the last 30 days, or since the start of a
 younger cluster. That misleads if payments are for other days than those on which they arrive: 30
-days can contain no monthly invoice, or two. The income is then accrued instead: the earnings of the
-latest 30 days that are paid for, less running costs, loan payments and the reserve's part.
+days can contain no monthly invoice, or two. The income is then accrued instead: the ledger's
+estimate for 30 days, less running costs, loan payments and the reserve's part.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from math import ceil
 from typing import Final
@@ -16,15 +17,17 @@ from typing import Final
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import Block, ClusterStatus
-from rackstream.domain.revenue.income_sources import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.ledger import Estimate
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.sources import Payers
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import BPS, EPOCH_SECONDS
+from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS
 
 PERIOD_SECONDS: Final = WINDOW_HOURS * EPOCH_SECONDS
 
@@ -87,18 +90,28 @@ async def read_holder_income(
         except MissingEvents:
             return None
         usd6 = assigned["holdersUsd6"]
-        earned = income.customers_rate_usd6 + income.outside_rate_usd6
-        if abs(income.outside_rate_usd6 - income.outside_paid_usd6) * BPS > earned * _TOLERANCE_BPS:
+        estimate = payers.ledger.estimate
+        if estimate and not _is_cash_typical(payers, estimate):
             debts = await loans.loans(reading, cluster.id)
             lenders_usd6 = _debt_service_up(debts, now) if debts else assigned["tranchesUsd6"]
-            return _accrued(cluster, payers, earned - lenders_usd6, assigned_usd6=usd6)
+            return _accrued(
+                cluster, payers, estimate, lenders_usd6=lenders_usd6, assigned_usd6=usd6
+            )
     return HolderIncome(
-        usd6=usd6,
+        usd6=max(usd6 - income.one_off_usd6, 0),
         lasting_usd6=max(usd6 - income.excluded_usd6, 0),
         assigned_usd6=usd6,
         seconds=min(age, PERIOD_SECONDS),
         until=now,
     )
+
+
+def _is_cash_typical(payers: Payers, estimate: Estimate) -> bool:
+    """Whether the cash of the last 30 days is what these days have earned."""
+    income = payers.income
+    gap_usd6 = abs(income.direct_usd6 - income.direct_rate_usd6)
+    is_current = payers.ledger.life.stop - estimate.hours.stop <= 2 * DAY_HOURS
+    return is_current and gap_usd6 * BPS <= estimate.rate * WINDOW_HOURS * _TOLERANCE_BPS
 
 
 async def _recently_assigned(distributions: FollowedEvents, block: Block) -> Counter[str]:
@@ -127,7 +140,12 @@ def _debt_service_up(debts: LoansReading, now: int) -> int:
 
 
 def _accrued(
-    cluster: ClusterReading, payers: Payers, after_debt_usd6: int, *, assigned_usd6: int
+    cluster: ClusterReading,
+    payers: Payers,
+    estimate: Estimate,
+    *,
+    lenders_usd6: int,
+    assigned_usd6: int,
 ) -> HolderIncome:
     income = payers.income
     spec = cluster.spec
@@ -137,23 +155,22 @@ def _accrued(
     def after_reserve(usd6: int) -> int:
         return max(usd6 - min(usd6 * spec.reserve_share_bps // BPS, room_usd6), 0)
 
-    surplus_usd6 = after_debt_usd6 - _running_cost_up(cluster, payers)
+    cost_usd6 = _running_cost_up(cluster, payers.ledger.work.reports(estimate.work_hours))
+    surplus_usd6 = int(estimate.rate * WINDOW_HOURS) - cost_usd6 - lenders_usd6
+    last_paid = max((entry.paid_in for entry in payers.ledger.outside.entries), default=None)
     return HolderIncome(
         usd6=after_reserve(surplus_usd6 + income.related_usd6),
         lasting_usd6=after_reserve(surplus_usd6),
         assigned_usd6=assigned_usd6,
         seconds=PERIOD_SECONDS,
-        until=income.outside_until * EPOCH_SECONDS,
-        last_paid_at=income.outside_last_paid and income.outside_last_paid * EPOCH_SECONDS,
+        until=estimate.hours.stop * EPOCH_SECONDS,
+        last_paid_at=last_paid and last_paid * EPOCH_SECONDS,
     )
 
 
-def _running_cost_up(cluster: ClusterReading, payers: Payers) -> int:
-    """Compute the cost of the latest 30 days that are paid for, at today's terms."""
+def _running_cost_up(cluster: ClusterReading, hours: Sequence[ClusterFigures]) -> int:
+    """Compute the cost of 30 days that are like these hours, at today's terms."""
     terms = cost_terms(cluster.spec)
-    until = payers.income.outside_until
-    period = range(until - WINDOW_HOURS, until)
-    hours = [hour for epoch, hour in payers.measured.items() if epoch in period]
     if not hours:
         return ceil(terms.max_cost(PERIOD_SECONDS))
     energy_wh = sum(hour.energy_wh for hour in hours)

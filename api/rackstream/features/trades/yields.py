@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.domain.revenue.income_sources import IncomeSources
+from rackstream.domain.revenue.ledger.income_sources import IncomeSources
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.income.sources import PayerReader

@@ -15,6 +15,7 @@ from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import RackstreamError
 from rackstream.features.income.check import describe_check
 from rackstream.features.income.reader import newest_block
+from rackstream.features.income.status import describe_status
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import coins, percent, utc
 from rackstream.hosting import gas
@@ -155,12 +156,13 @@ async def check_income(config: Config, platform: Platform) -> list[Finding]:
         cluster_id = config.gpus.cluster_id
         payers = await notices.payers.read(await newest_block(platform), cluster_id)
         check = await notices.income.check(payers, cluster_id)
+        status = await notices.income.status(payers, cluster_id)
     except (RackstreamError, OSError) as error:
         return [unchecked("income", f"is not checked: {error}")]
-    text = describe_check(check)
-    if check.is_warning:
+    text = f"{describe_status(status)} {describe_check(check)}"
+    if status.is_warning:
         text += " Holders see this as a warning. `rackstream income import` passes income on."
-    if check.result is Result.MATCHES:
+    if check.result is Result.MATCHES and not status.is_warning:
         return [good("income", text)]
     return [noted("income", text)]
 

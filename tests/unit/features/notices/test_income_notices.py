@@ -1,16 +1,20 @@
-"""The two warnings of the income check, as programs see them."""
+"""The two notices of the income check, as programs see them."""
 
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
-from rackstream.features.notices.messages import warn_unpaid_hours
+from rackstream.domain.revenue.ledger.status import IncomeStatus, State
+from rackstream.features.notices.income_checks import warn_income
 from rackstream.features.notices.schemas import listed_notices
 
 
 def test_notices__low_and_unchecked_income__share_a_kind_and_differ_in_subkind():
-    (low,), (unchecked,) = (
-        listed_notices(warn_unpaid_hours(1, IncomeCheck(result, None, age_days=45)))
-        for result in (Result.LOW, Result.UNCHECKED)
-    )
+    def notices(state, result):
+        status = IncomeStatus(state=state, unpaid_days=3, paid_until=1_800_000_000)
+        return listed_notices(warn_income(1, status, IncomeCheck(result, None, age_days=45)))
+
+    (low,) = notices(State.LOW, Result.LOW)
+    (unchecked,) = notices(State.PAID, Result.UNCHECKED)
 
     assert low.kind == unchecked.kind == "unpaid-hours"
     assert (low.subkind, unchecked.subkind) == ("unpaid-hours", "unchecked-income")
     assert low.id != unchecked.id
+    assert (low.weight, unchecked.weight) == ("warning", "info")

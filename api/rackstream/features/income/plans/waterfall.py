@@ -10,11 +10,12 @@ from rackstream.chain.contracts.prepayments import BATCH, read_prepaid, release_
 from rackstream.chain.plan import Plan, Step, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind, ProceedsKind
-from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
+from rackstream.domain.revenue.outside_income import pack_line_id, pack_one_off, payment_id
 from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
+from rackstream.features.income.one_offs import one_off_terms
 from rackstream.features.income.reader import daily_cost, holders_part
 from rackstream.features.income.references import paid_with
 from rackstream.features.income.sources import PayerReader
@@ -36,6 +37,7 @@ async def plan_payment(
     *,
     days: range | None = None,
     note: SaleNote | None = None,
+    is_one_off: bool = False,
 ) -> Plan:
     """Plan to pay income to a cluster, for `days` since 1970. The plan is empty if the sender has
     already paid or prepaid with the same non-zero `reference`, for whichever days."""
@@ -54,8 +56,11 @@ async def plan_payment(
         kind=kind,
         days=days,
         note=note,
+        is_one_off=is_one_off,
     )
-    if days:
+    if is_one_off:
+        reference = pack_one_off(payment_id(reference))
+    elif days:
         reference = pack_line_id(payment_id(reference), days)
     text = f"Pay {price(usd6)} to cluster {cluster_id}."
     payment = waterfall.step("receiveIncome", cluster_id, usd6, int(kind), reference, text=text)
@@ -80,8 +85,9 @@ async def payment_terms(
     kind: IncomeKind,
     days: range | None,
     note: SaleNote | None,
+    is_one_off: bool,
 ) -> list[str]:
-    terms = []
+    terms = await one_off_terms(platform, cluster_id, usd6, days=days, is_marked=is_one_off)
     if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
         terms.append(
             "The next distribution keeps only the running cost up to then, and passes the rest on."
@@ -96,7 +102,8 @@ async def payment_terms(
                 suggest_prepaying(platform, cluster_id, usd6=usd6, days=days, reference=text)
             )
     if any(reference):
-        published = "A hash of the reference" if days else "The reference, as you typed it,"
+        is_hashed = days or is_one_off
+        published = "A hash of the reference" if is_hashed else "The reference, as you typed it,"
         terms.append(f"{published} becomes public permanently.")
     if note:
         counts = [f"{count:,} {name}" for name, count in note.counts.items() if count is not None]

@@ -1,0 +1,178 @@
+"""Sums a cluster's income of the last 30 days by payer, and compares it with the GPUs' work.
+
+Income is *related* if it comes from a declared related party, or from an officer of the cluster who
+buys inference or a lease. If an officer pays directly into the waterfall, the payment counts
+instead as *outside income*: money that the GPUs earned off the platform. A release of prepaid
+revenue counts as a direct payment by its depositor, for the hours that it covers.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.domain.revenue.ledger.work import overlap
+from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source, is_billing_known
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
+
+
+@dataclass(frozen=True)
+class IncomeSources:
+    """A cluster's recent income by source, and its GPUs' work in that time. Covers the last `hours`
+    whole hours and the current one.
+
+    Attributes:
+        inference_usd6: Inference income, including the platform's fee and royalties.
+        payers, largest_bps: The number of payers, and the largest payer's part of the payments.
+            Officers who only forward outside income are not counted as payers.
+        unknown_usd6: Income whose payer cannot be determined.
+        unpaid_gpu_seconds: Busy time that earned neither billed income nor outside income. None if
+            this is unknown, because customers paid but the agents report no billable time.
+        covered_usd6: Outside income earned in the measured hours, no matter when it was paid.
+        covered_gpu_seconds: Busy time in the hours in which outside income was earned.
+        per_busy_hour_usd6: The revenue per busy GPU-hour, in the hours behind the estimate.
+        one_off_usd6: The one-off payments that arrived in these hours.
+        direct_usd6: All direct payments by unrelated payers that arrived in these hours.
+        direct_rate_usd6: What the estimate expects from direct payments in as many hours.
+    """
+
+    hours: int
+    inference_usd6: int
+    leases_usd6: int
+    outside_usd6: int
+    payers: int
+    largest_bps: int
+    related_usd6: int
+    unknown_usd6: int
+    busy_gpu_seconds: int
+    unpaid_gpu_seconds: int | None
+    covered_usd6: int
+    covered_gpu_seconds: int
+    per_busy_hour_usd6: int | None
+    one_off_usd6: int
+    direct_usd6: int
+    direct_rate_usd6: int
+
+    @property
+    def total_usd6(self) -> int:
+        return self.inference_usd6 + self.leases_usd6 + self.outside_usd6
+
+    @property
+    def excluded_usd6(self) -> int:
+        """The cash that is no sign of lasting income."""
+        return self.related_usd6 + max(self.direct_usd6 - self.direct_rate_usd6, self.one_off_usd6)
+
+    @property
+    def outside_per_busy_hour_usd6(self) -> int | None:
+        return _per_hour(self.covered_usd6, self.covered_gpu_seconds)
+
+
+def income_sources(
+    ledger: Ledger,
+    payments: Sequence[Payment],
+    relations: Sequence[Relation],
+    officers: Collection[Address],
+) -> IncomeSources:
+    """Sum the `payments` of the last 30 days by source. They include those of related parties."""
+    now = ledger.life.stop
+    window = ledger.life[-WINDOW_HOURS:]
+    hours = {epoch: figures for epoch, figures in ledger.measured.items() if epoch in window}
+    recent = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
+    by_source: Counter[Source] = Counter()
+    for payment in recent:
+        by_source[payment.source] += payment.amount_usd6
+    by_payer = _totals_by_payer(recent, officers)
+    unknown = by_payer.pop(None, 0)
+
+    unrelated = unrelated_payments(recent, relations, officers)
+    one_offs = [paid for paid in ledger.one_offs if paid.epoch > now - WINDOW_HOURS]
+
+    periods = {overlap(entry.hours, window) for entry in ledger.outside.entries}
+    covered = {epoch for period in periods for epoch in hours.keys() & period}
+    on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
+    unpaid = _unpaid_gpu_seconds(hours, covered, window=window, on_chain_usd6=on_chain)
+    return IncomeSources(
+        hours=len(window),
+        inference_usd6=by_source[Source.INFERENCE],
+        leases_usd6=by_source[Source.LEASES],
+        outside_usd6=by_source[Source.OUTSIDE],
+        payers=len(by_payer),
+        largest_bps=max(by_payer.values(), default=0) * BPS // (by_payer.total() or 1),
+        related_usd6=by_source.total() - _gross(unrelated),
+        unknown_usd6=unknown,
+        busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
+        unpaid_gpu_seconds=unpaid,
+        covered_usd6=ledger.outside.usd6(overlap(window, ledger.work.span)),
+        covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
+        per_busy_hour_usd6=ledger.rent_down_usd6(ledger.basis),
+        one_off_usd6=_gross(one_offs),
+        direct_usd6=_gross([paid for paid in unrelated if not paid.is_automatic]),
+        direct_rate_usd6=int(ledger.estimate.direct_rate * len(window)) if ledger.estimate else 0,
+    )
+
+
+def unrelated_payments(
+    payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
+) -> list[Payment]:
+    """Drop the payments of related parties. An officer who passes on the outside income of a stated
+    period is exempt, because that money comes from the cluster's customers."""
+
+    def is_related(payment: Payment) -> bool:
+        if payment.payer in officers and payment.period is not None:
+            return False
+        is_own = payment.payer in officers and payment.source is not Source.OUTSIDE
+        return is_own or any(relation.covers(payment) for relation in relations)
+
+    classified = (_classified(payment, officers) for payment in payments)
+    return [paid for paid in classified if not is_related(paid)]
+
+
+def _totals_by_payer(
+    payments: Sequence[Payment], officers: Collection[Address]
+) -> Counter[Address | None]:
+    """Sum each customer's payments. Outside income that is only forwarded is left out."""
+    totals: Counter[Address | None] = Counter()
+    for payment in payments:
+        is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
+        is_statement_line = payment.period is not None and payment.prepaid_in is None
+        if not is_statement_line and not is_passed_on:
+            totals[payment.payer] += payment.amount_usd6
+    return totals
+
+
+def _unpaid_gpu_seconds(
+    hours: Mapping[Epoch, ClusterFigures],
+    covered: Collection[Epoch],
+    *,
+    window: range,
+    on_chain_usd6: int,
+) -> int | None:
+    """Return the busy time that earned nothing, or None if that is unknown. The `covered` epochs
+    earned outside income."""
+    uncovered = [hour for epoch, hour in hours.items() if epoch not in covered]
+    unpaid = sum(hour.busy_gpu_seconds for hour in uncovered)
+    # Billed time counts as paid, unless no inference or rent was paid for a whole month.
+    if on_chain_usd6 or len(window) < WINDOW_HOURS:
+        unpaid -= sum(hour.billable_gpu_seconds for hour in uncovered)
+    contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
+    billable = sum(hour.billable_gpu_seconds for hour in hours.values())
+    if unpaid and not is_billing_known(contracted, billable, on_chain_usd6):
+        return None
+    return unpaid
+
+
+def _gross(payments: Sequence[Payment]) -> int:
+    return sum(paid.amount_usd6 for paid in payments)
+
+
+def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
+    is_passed_on = payment.is_direct and payment.payer in officers
+    return replace(payment, source=Source.OUTSIDE) if is_passed_on else payment
+
+
+def _per_hour(usd6: int, gpu_seconds: int) -> int | None:
+    return usd6 * EPOCH_SECONDS // gpu_seconds if gpu_seconds else None

@@ -1,0 +1,100 @@
+"""Sums up a cluster's income in one status."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from rackstream.domain.revenue.ledger.awaited import GRACE_HOURS
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS, Earnings
+from rackstream.domain.revenue.ledger.ledger import Ledger
+from rackstream.types import DAY_HOURS, EPOCH_SECONDS
+
+STARTING_DAYS: Final = 45
+"""How long a new cluster can wait for its first payment without a warning."""
+
+
+class State(StrEnum):
+    STARTING = "starting"
+    PAID = "paid"
+    PREPAID = "prepaid"
+    OVERDUE = "overdue"
+    LOW = "low"
+    NO_INCOME = "no-income"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IncomeStatus:
+    """Times are Unix seconds. `paid_until` is exclusive, and lies ahead if the cluster is prepaid.
+    Before the first payment, `unpaid_days` counts only days with work."""
+
+    state: State
+    unpaid_days: int
+    paid_until: int | None = None
+    expected_by: int | None = None
+    overdue_days: int = 0
+
+    @property
+    def is_warning(self) -> bool:
+        return self.state in (State.OVERDUE, State.LOW, State.NO_INCOME)
+
+
+def is_starting(ledger: Ledger) -> bool:
+    return len(ledger.life) < STARTING_DAYS * DAY_HOURS
+
+
+def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
+    """`is_low` is the income check's verdict."""
+    now = ledger.life.stop
+    if not ledger.has_income:
+        state = State.STARTING if is_starting(ledger) and not is_low else State.NO_INCOME
+        return IncomeStatus(state=state, unpaid_days=_days_of_work(ledger))
+    slowest = ledger.slowest
+    overdue = ledger.overdue
+    paid_until = min(slowest.paid_until, now) if slowest else _last_paid_hour(ledger)
+    state = State.PAID
+    if overdue:
+        state = State.OVERDUE
+    elif is_low:
+        state = State.LOW
+    elif paid_until == now and (prepaid_until := _prepaid_until(ledger)):
+        state = State.PREPAID
+        paid_until = prepaid_until
+    expected_by = None
+    if slowest and not overdue:
+        expected_by = (slowest.due_in + GRACE_HOURS) * EPOCH_SECONDS
+    return IncomeStatus(
+        state=state,
+        unpaid_days=max(now - paid_until, 0) // DAY_HOURS,
+        paid_until=paid_until * EPOCH_SECONDS,
+        expected_by=expected_by,
+        overdue_days=(now - overdue.due_in) // DAY_HOURS if overdue else 0,
+    )
+
+
+def _days_of_work(ledger: Ledger) -> int:
+    busy = (epoch for epoch, hour in ledger.measured.items() if hour.busy_gpu_seconds)
+    return len({(epoch - ledger.life.start) // DAY_HOURS for epoch in busy})
+
+
+def _last_paid_hour(ledger: Ledger) -> int:
+    """Return the epoch at which the paid time ends. Dust does not move it."""
+    usd6 = 0
+    for entry in reversed(ledger.earnings.entries):
+        usd6 += entry.usd6
+        if usd6 >= ledger.usual_usd6:
+            break
+    return min(entry.hours.stop, ledger.life.stop)
+
+
+def _prepaid_until(ledger: Ledger) -> int | None:
+    """Return the epoch up to which most of the revenue is paid in advance."""
+    now = ledger.life.stop
+    ahead = Earnings(entry for entry in ledger.entries if entry.hours.stop > now + DAY_HOURS)
+    today = range(now, now + DAY_HOURS)
+    rate = max(ledger.earnings.rate(ledger.life[-WINDOW_HOURS:]), ahead.rate(today))
+    if 2 * ahead.rate(today) <= rate:
+        return None
+    ends = (entry.hours.stop for entry in ahead.entries)
+    return next(end for end in ends if 2 * ahead.rate(range(end, end + 2 * DAY_HOURS)) < rate)

@@ -1,0 +1,59 @@
+"""Tells a payer what it means if a payment counts as one-off."""
+
+from __future__ import annotations
+
+from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.ledger.one_offs import is_large
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import ChainError
+from rackstream.features.clusters.gpu_models import usual_rent_usd6
+from rackstream.features.income.reader import newest_block
+from rackstream.features.income.sources import PayerReader
+from rackstream.formatting import price
+from rackstream.option_names import switch
+from rackstream.types import DAY_HOURS, Address
+
+
+async def one_off_terms(
+    platform: Platform, cluster_id: int, usd6: int, *, days: range | None, is_marked: bool
+) -> list[str]:
+    """Return the terms of a one-off payment; none for an ordinary one."""
+    if is_marked:
+        terms = ["It is marked as one-off: it is paid out, but estimates do not count it as rent."]
+    elif await _is_windfall(platform, cluster_id, usd6, days):
+        terms = [
+            f"Warning: {price(usd6)} is far above this cluster’s income and the usual rent. Unless"
+            " it recurs, estimates leave it out and say so. If it is not rent, mark it with"
+            f" {switch('one_off')}."
+        ]
+    else:
+        return []
+    loans = await platform.waterfall.tranches(cluster_id)
+    if any([await _is_outstanding(platform, loan.address) for loan in loans]):
+        terms.append(
+            "Warning: lenders get only the instalments that are due, and the rest goes to the"
+            " reserve and the holders. If the money replaces lost GPUs, consider paying the"
+            " supplier or repaying the loan instead."
+        )
+    return terms
+
+
+async def _is_windfall(platform: Platform, cluster_id: int, usd6: int, days: range | None) -> bool:
+    now = epoch_at(await platform.now())
+    spec, _ = await platform.registry.spec_at(cluster_id, now)
+    # An ordinary amount needs no reading of the cluster's past.
+    if not is_large(usd6, spec.gpu_count * usual_rent_usd6(spec.gpu_model)):
+        return False
+    reader = PayerReader(platform, finds_payers=False)
+    payers = await reader.read(await newest_block(platform), cluster_id)
+    period = days and range(days.start * DAY_HOURS, days.stop * DAY_HOURS)
+    return payers.ledger.is_one_off(Payment(now, None, usd6, Source.OUTSIDE, period=period))
+
+
+async def _is_outstanding(platform: Platform, loan: Address) -> bool:
+    """A loan whose contract cannot be read counts as outstanding."""
+    try:
+        return bool(await platform.contract("Facility", loan).read("debtUsd6"))
+    except ChainError:
+        return True

@@ -1,0 +1,83 @@
+"""Describes a cluster's income status and the dates of its estimates, as text and as JSON."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from pydantic import Field
+
+from rackstream.domain.revenue.ledger.status import IncomeStatus, State
+from rackstream.formatting import counted
+from rackstream.schemas import Model
+from rackstream.types import EPOCH_SECONDS
+
+
+class IncomeStatusAnswer(Model):
+    """Whether the cluster's customers have paid. Times are Unix seconds."""
+
+    state: State
+    is_warning: bool = Field(description="True for `overdue`, `low` and `no-income`.")
+    title: str = Field(description="The status in a few words.")
+    text: str = Field(description="The status in full sentences.")
+    paid_until: int | None = Field(description="The end of the paid time; null without income.")
+    unpaid_days: int = Field(description="The days that are not fully paid yet.")
+    expected_by: int | None = Field(description="The time after which the next payment is overdue.")
+    overdue_days: int = Field(description="The days since an overdue payment usually arrives.")
+
+
+def income_status_answer(status: IncomeStatus) -> IncomeStatusAnswer:
+    return IncomeStatusAnswer.from_record(
+        status, title=status_title(status), text=describe_status(status)
+    )
+
+
+def status_title(status: IncomeStatus) -> str:
+    match status.state:
+        case State.STARTING:
+            return "Waiting for the first payment"
+        case State.NO_INCOME if status.unpaid_days:
+            return f"No income after {counted(status.unpaid_days, 'day')} of work"
+        case State.NO_INCOME:
+            return "No income and no work"
+        case State.OVERDUE:
+            return f"Payment {counted(status.overdue_days, 'day')} overdue"
+        case State.LOW:
+            return "Income is low for the work measured"
+        case State.PREPAID:
+            return f"Prepaid until {_last_paid_day(status)}"
+        case State.PAID:
+            return f"Paid up to {_last_paid_day(status)}"
+
+
+def status_details(status: IncomeStatus) -> list[str]:
+    """Return the sentences that follow the title."""
+    if status.state is State.NO_INCOME:
+        return ["The first invoice may still be open, or the operator may not have passed it on."]
+    sentences = []
+    if status.is_warning:
+        sentences.append(f"Paid up to {_last_paid_day(status)}.")
+    if status.expected_by and status.state is not State.PREPAID:
+        sentences.append(f"The next payment is expected by {describe_day(status.expected_by)}.")
+    if days := status.unpaid_days:
+        sentences.append(f"{counted(days, 'day')} {'is' if days == 1 else 'are'} not fully paid.")
+    return sentences
+
+
+def describe_status(status: IncomeStatus) -> str:
+    return " ".join([f"{status_title(status)}.", *status_details(status)])
+
+
+def describe_day(time: int) -> str:
+    day = datetime.fromtimestamp(time, UTC)
+    return f"{day.day} {day:%b %Y}"
+
+
+def describe_hours(hours: range) -> str:
+    """Name the first and the last day of these epochs."""
+    days = (describe_day(epoch * EPOCH_SECONDS) for epoch in (hours[0], hours[-1]))
+    return " to ".join(dict.fromkeys(days))
+
+
+def _last_paid_day(status: IncomeStatus) -> str:
+    assert status.paid_until is not None
+    return describe_day(status.paid_until - 1)

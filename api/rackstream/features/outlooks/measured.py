@@ -1,0 +1,77 @@
+"""Turns the ledger's estimate into the assumptions of an outlook."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from fractions import Fraction
+
+from rackstream.domain.revenue.ledger.entries import WINDOW_HOURS
+from rackstream.domain.revenue.ledger.ledger import Estimate, Ledger
+from rackstream.domain.revenue.ledger.work import GpuTime
+from rackstream.domain.revenue.outlook import Assumptions, Deal
+from rackstream.features.clusters.outlook import Basis, Outlook
+from rackstream.features.income.status import describe_hours
+from rackstream.formatting import counted, dollars, price
+from rackstream.types import BPS, EPOCH_SECONDS
+
+
+def measured_outlook(deal: Deal, price_usd6: int, ledger: Ledger, estimate: Estimate) -> Outlook:
+    """Build an outlook from measured revenue and energy. Assume that all busy hours were sold."""
+    reports = ledger.work.reports(estimate.work_hours)
+    measured = GpuTime.sum_of(reports)
+    # New GPUs count as unsold, and working GPUs that were removed take their revenue with them.
+    gpu_seconds = len(reports) * deal.terms.gpu_count * EPOCH_SECONDS
+    remaining = Fraction(gpu_seconds or 1, max(measured.available_gpu_seconds, gpu_seconds, 1))
+    busy = remaining * measured.busy_gpu_seconds / (gpu_seconds or 1)
+    # Leases also pay for GPUs that stand idle.
+    sold = busy if busy * BPS >= 1 else Fraction(1)
+    rent, outside = (
+        rate * remaining // (deal.terms.gpu_count * sold) // 100 * 100
+        for rate in (estimate.rate, estimate.outside_rate)
+    )
+    if reports:
+        span = deal.busy_wh - deal.idle_wh
+        idle_wh = remaining * measured.energy_wh // len(reports) - int(span * busy)
+        deal = replace(deal, idle_wh=idle_wh, busy_wh=idle_wh + (span if sold == busy else 0))
+    warning = None
+    if len(reports) < WINDOW_HOURS * 9 // 10:
+        warning = f"Only {counted(len(reports), 'hour')} of data: too little to rely on."
+    return Outlook(
+        deal=deal,
+        assumed=Assumptions(price_usd6, rent, int(sold * BPS)),
+        basis=Basis.MEASURED,
+        notes=tuple(_notes(estimate, rent, outside)),
+        warning=warning,
+        outside_usd6=outside,
+        based_on=estimate.hours,
+    )
+
+
+def _notes(estimate: Estimate, rent_usd6: int, outside_usd6: int) -> Iterator[str]:
+    yield f"Based on the revenue of {describe_hours(estimate.hours)}. Busy hours count as sold."
+    if estimate.work_hours != estimate.hours:
+        yield "The GPUs have been less busy since then, so the estimate is lower."
+    if estimate.is_limited:
+        yield "The rent is limited to what recent payments support."
+    if outside_usd6 and outside_usd6 == rent_usd6:
+        yield (
+            "All income is invoiced outside the platform, so the whole return depends on the"
+            " operator passing it on."
+        )
+    elif outside_usd6:
+        yield f"{price(outside_usd6)} of the rent is from outside, as reported by the operator."
+
+
+def one_off_notes(ledger: Ledger) -> Iterator[str]:
+    """Name the one-off payments that would otherwise have affected the estimate."""
+    recent = [paid for paid in ledger.one_offs if paid.epoch >= ledger.basis.start]
+    if marked_usd6 := sum(paid.amount_usd6 for paid in recent if paid.is_one_off):
+        yield f"One-off payments of {dollars(marked_usd6)} are left out."
+    for paid in recent:
+        if not paid.is_one_off:
+            yield (
+                f"A payment of {dollars(paid.amount_usd6)} on"
+                f" {describe_hours(range(paid.epoch, paid.epoch + 1))} is left out: it is far above"
+                " the usual rent, and has not recurred."
+            )

@@ -1,0 +1,171 @@
+"""The ledger and the income status, for eight GPUs that earn $268.80 a day."""
+
+from dataclasses import replace
+
+import pytest
+
+from rackstream.domain.revenue.ledger.status import State
+from rackstream.features.income.status import describe_status
+from tests.support.businesses import DAYS, FIRST, USD, Business, Customer, direct, status_on
+
+A_DAY = 268_800_000
+DAILY = Customer("daily", is_dated=False)
+NET_30 = Customer("monthly", net=30)
+STEADY = Business([DAILY])
+
+
+def per_day(business, day, payments=None):
+    return float(24 * business.ledger(day, payments).estimate.rate / A_DAY)
+
+
+def daily(days, factor=1):
+    return [direct(day + 1, factor * A_DAY) for day in days]
+
+
+def monthly(months, net=lambda _: 5, stated=lambda month: month):
+    return [
+        direct(30 * month + 30 + net(month), 30 * A_DAY, range(start, start + 30))
+        for month in months
+        for start in [30 * stated(month)]
+    ]
+
+
+TRICKS = {
+    "a quarter stated as a month": [
+        direct(end + 20, 90 * A_DAY, range(end - 30, end)) for end in range(90, DAYS, 90)
+    ],
+    "a quarter prepaid as a month": [
+        direct(start, 90 * A_DAY, range(start, start + 30)) for start in range(0, DAYS, 90)
+    ],
+    "three months stated as one": monthly(range(17), stated=lambda month: month // 3 * 3),
+    "the same, dated ahead": monthly(range(17), stated=lambda month: month // 3 * 3 + 2),
+    "backdated days": [
+        *daily(range(270)),
+        *(direct(day, A_DAY, range(day - 110, day - 108)) for day in range(271, DAYS)),
+    ],
+    "held back, then tripled": [*daily(range(240)), *daily(range(300, 330), 3)],
+    "held back, then one invoice": [*daily(range(240)), direct(330, 90 * A_DAY, range(300, 330))],
+    "net 60, then daily": [
+        *(replace(paid, period=None) for paid in monthly(range(9), net=lambda _: 60)),
+        *daily(range(270, DAYS)),
+    ],
+    "split in two": [
+        direct(day + part, 15 * A_DAY) for day in range(30, DAYS, 30) for part in (0, 1)
+    ],
+    "half a year at once": [*daily(range(270)), direct(271, 180 * A_DAY)],
+}
+
+
+@pytest.mark.parametrize("trick", TRICKS)
+def test_estimate__any_way_of_paying_steady_revenue__rises_by_at_most_a_quarter(trick):
+    assert max(per_day(STEADY, day, TRICKS[trick]) for day in range(270, 420, 6)) <= 1.25
+
+
+def test_estimate__half_of_the_work_stops__falls_before_any_invoice_shows_it():
+    half = replace(NET_30, part=0.35)
+    business = Business([half, replace(half, days=range(273))])
+
+    assert per_day(business, 272) == pytest.approx(1)
+    assert per_day(business, 288) == pytest.approx(0.75, abs=0.01)
+    assert per_day(business, 303) == pytest.approx(0.5)
+    assert not any(status_on(business, day).is_warning for day in range(330, 400, 20))
+
+
+def test_estimate__bank_lines_name_only_their_date__cover_the_months_between_them():
+    lines = [direct(day + 3, 30 * A_DAY, range(day, day + 1)) for day in range(60, 300, 30)]
+    assert per_day(STEADY, 290, lines) == pytest.approx(1)
+
+
+@pytest.mark.parametrize("factor", [0.15, 10])
+def test_estimate__daily_income_changes_sharply__follows_it(factor):
+    business = Business([DAILY], prices={0: 1, 200: factor})
+
+    assert per_day(business, 235) == pytest.approx(factor)
+    assert business.ledger(215).overdue is None
+
+
+@pytest.mark.parametrize("customer", [DAILY, NET_30])
+@pytest.mark.parametrize(("dollars", "is_marked"), [(5_000, True), (90_000, False)])
+def test_ledger__insurance_pays__changes_neither_estimate_nor_status(customer, dollars, is_marked):
+    payout = direct(200, dollars * USD, is_one_off=is_marked)
+    plain = Business([customer])
+    insured = Business([customer], others=[payout])
+
+    assert insured.ledger(210).one_offs == [payout]
+    assert insured.ledger(210).estimate == plain.ledger(210).estimate
+    assert status_on(insured, 210) == status_on(plain, 210)
+
+
+@pytest.mark.parametrize("customer", [DAILY, NET_30, replace(NET_30, net=0, is_dated=False)])
+def test_estimate__ten_times_the_usual_rent_recurs__counts(customer):
+    assert per_day(Business([customer], prices={0: 10}), 100) == pytest.approx(10, rel=0.02)
+
+
+@pytest.mark.parametrize(
+    "customer",
+    [
+        DAILY,
+        NET_30,
+        Customer("weekly", net=14),
+        Customer("quarterly", net=60),
+        Customer("monthly", in_advance=True),
+        Customer("monthly", net=30, is_dated=False),
+    ],
+)
+@pytest.mark.parametrize("part", [0.7, 0.2])
+def test_status__a_payment_is_missed__is_overdue_within_15_days(customer, part):
+    business = Business([replace(customer, part=part), Customer("request", part=0.7 - part)])
+    own, others = business.by_customer
+    missed = next(period for period in customer.periods() if period.start >= 270)
+    due = missed.start if customer.in_advance else missed.stop + customer.net
+    paid = [*own[: list(customer.periods()).index(missed)], *others]
+
+    assert not status_on(business, due, paid).is_warning
+    assert status_on(business, due + 15, paid).state is State.OVERDUE
+
+
+def test_status__the_delay_is_stretched_slowly__shows_the_unpaid_days_and_ends_overdue():
+    paid = monthly(range(17), net=lambda month: 100 + 4 * month)
+    statuses = [
+        status_on(STEADY, (payment.epoch - FIRST) // 24 - 1, paid) for payment in paid[2:12]
+    ]
+
+    assert [status.unpaid_days for status in statuses] == list(range(137, 177, 4))
+    assert [status.is_warning for status in statuses] == [False] * 7 + [True] * 3
+
+
+def test_status__backdated_payments_stop__is_overdue_as_soon_as_ever():
+    paid = [payment for payment in TRICKS["backdated days"] if payment.epoch < FIRST + 24 * 300]
+    assert all(status_on(STEADY, day, paid).is_warning for day in (315, 350, 400))
+
+
+def test_status__half_is_kept_and_periods_are_halved__warns():
+    paid = [direct(end + 30, 15 * A_DAY, range(end - 15, end)) for end in range(30, DAYS, 30)]
+    assert all(status_on(STEADY, day, paid).is_warning for day in range(100, 200, 9))
+
+
+def test_status__an_outage_stops_daily_payments__is_no_missed_payment():
+    business = Business([DAILY], outage=range(100, 120))
+    assert not any(status_on(business, day).is_warning for day in (115, 120, 125))
+
+
+@pytest.mark.parametrize(
+    ("day", "payments", "text"),
+    [
+        (40, [], "Waiting for the first payment. 41 days are not fully paid."),
+        (50, [direct(3, 5 * USD)], "No income after 51 days of work."),
+        (
+            100,
+            monthly(range(3)),
+            "Paid up to 1 Jan 2025. The next payment is expected by 16 Feb 2025. 10 days are not",
+        ),
+        (137, monthly(range(3)), "Payment 12 days overdue. Paid up to 1 Jan 2025. 47 days are not"),
+        (100, [direct(0, 365 * A_DAY, range(365))], "Prepaid until 3 Oct 2025."),
+    ],
+)
+def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
+    assert describe_status(status_on(STEADY, day, payments)).startswith(text)
+
+
+def test_estimate__only_dust_has_arrived__is_unknown():
+    assert STEADY.ledger(50, [direct(3, 5 * USD)]).estimate is None
