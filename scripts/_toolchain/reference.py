@@ -14,9 +14,10 @@ from unittest.mock import patch
 
 import click
 
+from rackstream.cli.overview import HELP
 from rackstream import settings
 from rackstream.admissions.app import create_app as create_admissions
-from rackstream.cli.root import COMMANDS, HELP, rackstream
+from rackstream.cli.root import COMMANDS, rackstream
 from rackstream.cli.spellings import OLD_SPELLINGS
 from rackstream.gateway.app import create_app as create_gateway
 from rackstream.keeper.app import create_app as create_keeper
@@ -64,8 +65,8 @@ def _commands() -> Iterator[str]:
     )
     listed = [(group, *row) for group, rows in HELP.items() for row in rows.items()]
     yield _table(
-        ("for", "commands", "to"),
-        ((group, re.sub(r"[\w-]+", r"[\g<0>](#\g<0>)", names), to) for group, names, to in listed),
+        ("group", "command", "purpose"),
+        ((group, f"[{name}](#{name})", purpose) for group, name, purpose in listed),
     )
     for name in sorted(COMMANDS):
         if name in _SERVICES:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from difflib import get_close_matches
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -14,7 +13,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import click
 from click.shell_completion import CompletionItem
 
-from rackstream.cli.spellings import OLD_SPELLINGS
+from rackstream.cli.overview import FIRST_STEPS, HELP
+from rackstream.cli.suggestions import similar_commands
 from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, SHELL_VARIABLES, Group
 
 if TYPE_CHECKING:
@@ -79,45 +79,6 @@ COMMANDS: Final = {
     "run": _Entry("cli.legacy.run:cli", "operations"),
 }
 
-HELP: Final[Mapping[str, Mapping[str, str]]] = {
-    "Start": {
-        "demo, up, local": "see a cluster's day; run ours; run your own cluster",
-        "init, apply, serve": "put this machine's GPUs on a network, from one file",
-        "status, key": "see what this machine needs; replace one of its keys",
-        "backup, restore": "save what cannot be rebuilt; bring it back",
-        "profile, account": "choose a chain; create or import a key",
-    },
-    "Invest": {
-        "cluster": "list clusters; see their hardware, uptime and income",
-        "offering, trade": "buy new shares; buy and sell existing ones",
-        "income, portfolio, watch": "claim income; see what you hold; get messages",
-        "loan, share-loan": "lend to a cluster; borrow or lend against shares",
-        "vote, auction, pledge": "vote as an owner; bid for a cluster; pledge shares",
-        "statement, audit": "your income in a year; recompute every dollar",
-    },
-    "Issue and operate": {
-        "backtest, scenario": "what your cluster would have paid; its coming years",
-        "share, legal-order": "issue and limit shares; move them by legal order",
-        "investor, application": "admit investors; decide their applications",
-        "lease, power, consent": "lease GPUs; settle electricity; agree to changes",
-        "reporter, dispute": "register reporters; dispute their metrics",
-        "platform, gpu": "deploy and pause the contracts; verify GPUs' reports",
-    },
-    "Inference": {
-        "client, mcp": "ask a model and pay; let an AI assistant do so",
-        "payment, model": "balances and traces of payments; models and prices",
-    },
-    "Services": {
-        "agent, access": "sample a node's GPUs; open it to lessees",
-        "oracle, gateway": "run a reporter; sell inference",
-        "keeper, web, admissions": "do what is due; serve pages; take applications",
-    },
-    "Develop": {
-        "console, dev, ngram": "a Python console; test dollars, ABIs; a tiny model",
-        "completion, run": "shell completion; the aliases",
-    },
-}
-
 _PACKAGES: Final[Mapping[str | None, Sequence[str]]] = {
     "mcp": ("mcp",),
     "server": ("fastapi",),
@@ -160,7 +121,7 @@ class _Program(click.Command):
 
 class _Root(Group):
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return sorted(COMMANDS)
+        return [name for group in HELP.values() for name in group]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         entry = COMMANDS.get(cmd_name)
@@ -177,19 +138,17 @@ class _Root(Group):
         return command
 
     def suggestions(self, ctx: click.Context, name: str) -> list[str]:
-        if old := OLD_SPELLINGS.get(name.replace("-", "_")):
-            return [f"{ctx.command_path} {old.now}"]
-        similar = get_close_matches(name, OLD_SPELLINGS, n=1)
-        return super().suggestions(ctx, name) or [
-            f"{ctx.command_path} {OLD_SPELLINGS[other].now}" for other in similar
-        ]
+        return [f"{ctx.command_path} {path}" for path in similar_commands(ctx, self, name)]
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        width = max(len(names) for rows in HELP.values() for names in rows)
-        formatter.write("\n")
-        for role, rows in HELP.items():
-            formatter.write(f"{role}:\n")
-            formatter.write("".join(f"  {names:{width}}  {rows[names]}\n" for names in rows))
+        with formatter.section("Try it"):
+            formatter.write_dl(list(FIRST_STEPS.items()))
+        width = max(map(len, COMMANDS))
+        for title, commands in HELP.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), text) for name, text in commands.items()])
+        formatter.write_paragraph()
+        formatter.write_text(f"Run `{ctx.command_path} COMMAND --help` to learn about a command.")
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         self.format_commands(ctx, formatter)
@@ -216,7 +175,7 @@ def _print_version(ctx: click.Context, _: click.Parameter, is_given: bool) -> No
 )
 @click.pass_context
 def rackstream(ctx: click.Context) -> None:
-    """Shares of GPU clusters, paid by the second. Each command has --help."""
+    """Own shares of GPU clusters, and get their income by the second."""
     from rackstream.errors import ConfigurationError
     from rackstream.proxies import exempt_loopback, require_http_proxies, share_authorities
 

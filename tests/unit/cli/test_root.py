@@ -11,8 +11,9 @@ from click.testing import CliRunner
 
 from rackstream.chain.abi import raw_abis
 from rackstream.chain.explain import explain, known_reverts
-from rackstream.cli.root import COMMANDS, HELP, rackstream
+from rackstream.cli.root import COMMANDS, rackstream
 from rackstream.cli.spellings import OLD_SPELLINGS
+from rackstream.cli.suggestions import LIBRARY_VERBS
 from rackstream.errors import ContractReverted
 from tests.support.command_tree import find_command, verbs
 
@@ -27,12 +28,12 @@ INTERNAL = {
 }  # fmt: skip
 
 
-def test_help__of_the_root__names_every_command_once_on_one_screen():
+def test_help__of_the_root__starts_with_examples_and_has_a_line_per_command():
     text = CliRunner().invoke(rackstream, ["--help"]).output
 
-    named = [name for rows in HELP.values() for names in rows for name in names.split(", ")]
-    assert sorted(named) == sorted(COMMANDS)
-    assert len(text.splitlines()) <= 34
+    rows = [line.split()[0] for line in text.split("Try it:")[1].splitlines() if line[:1] == " "]
+    assert rows[:3] == ["rackstream"] * 3
+    assert sorted(rows[3:]) == sorted(COMMANDS)
     assert max(map(len, text.splitlines())) <= 80
 
 
@@ -42,6 +43,10 @@ def test_help__of_the_root__names_every_command_once_on_one_screen():
         ("clustr", "rackstream cluster"),
         ("claim", "rackstream income claim"),
         ("register-cluster", "rackstream cluster register"),
+        ("prepay", "rackstream income prepay"),
+        ("retruns", "rackstream cluster returns"),
+        ("buy", "rackstream trade buy"),
+        ("create_cluster", "rackstream cluster register"),
         ("platform pasue", "rackstream platform pause"),
     ],
 )
@@ -52,9 +57,9 @@ def test_command__mistyped_or_old_name__suggests_the_right_one(typed, meant):
     assert f"Did you mean `{meant}`" in result.output
 
 
-def test_old_spellings__each__names_a_command():
-    for spelling in OLD_SPELLINGS.values():
-        assert find_command(spelling.now.split())[1] == [], spelling
+def test_suggestions__each_other_name__names_a_command():
+    for path in (*(spelling.now for spelling in OLD_SPELLINGS.values()), *LIBRARY_VERBS.values()):
+        assert find_command(path.split())[1] == [], path
 
 
 def test_verbs__each__has_help_and_no_option_twice():

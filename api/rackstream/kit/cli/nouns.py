@@ -11,7 +11,7 @@ This module adds the options that all verbs share. It imports no chain code unti
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 from functools import partial
@@ -50,12 +50,15 @@ class PlainCommand(click.Command):
 
 
 class Group(click.Group):
-    """A click group that lists commands in declaration order, and suggests fixes for typos."""
+    """A click group that suggests fixes for typos. Its help lists the `common` commands first, and
+    the others in declaration order."""
 
     command_class = PlainCommand
+    common: Sequence[str] = ("list", "view")
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(self.commands)
+        first = [name for name in self.common if name in self.commands]
+        return list(dict.fromkeys([*first, *self.commands]))
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         # click's own list cuts each description off at the end of the line.
@@ -132,8 +135,9 @@ class Verb(click.Command, Generic[_Options]):
 class Noun(Group):
     """A group of commands, such as `trade`. Declare its commands with `reads` and `sends`."""
 
-    def __init__(self, name: str, summary: str) -> None:
+    def __init__(self, name: str, summary: str, common: Sequence[str] = Group.common) -> None:
         super().__init__(name, help=summary, context_settings=SETTINGS)
+        self.common = common
 
     def noun(self, name: str, summary: str) -> Noun:
         """Add a nested group, such as `spec` in `rackstream cluster spec apply`."""
