@@ -70,7 +70,7 @@ def _commands() -> Iterator[str]:
     )
     for name in sorted(COMMANDS):
         if name in _SERVICES:
-            yield from _service(name, _parser_of(name))
+            yield from service_reference(name)
         elif command := rackstream.get_command(click.Context(rackstream), name):
             yield from _command(name, command)
     yield "## Aliases"
@@ -101,6 +101,10 @@ def _command(path: str, command: click.Command) -> Iterator[str]:
     yield _table(("option", "meaning"), rows)
     for name, inner in sorted(getattr(command, "commands", {}).items()):
         yield from _command(f"{path} {name}", inner)
+
+
+def service_reference(name: str) -> Iterator[str]:
+    return _service(name, _parser_of(name)) if name in _SERVICES else iter(())
 
 
 def _parser_of(service: str) -> argparse.ArgumentParser:

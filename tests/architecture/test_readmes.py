@@ -7,6 +7,7 @@ import json
 import re
 import subprocess
 from collections.abc import Iterable, Iterator
+from functools import cache
 from pathlib import Path
 
 import click
@@ -127,6 +128,19 @@ def test_document__commands_that_it_names__exist():
     assert not unknown
 
 
+@cache
+def _service_options(name: str) -> set[str]:
+    """A service parses its arguments itself. The root command reads those of a profile for it."""
+    described = "".join(reference.service_reference(name))
+    return {
+        "--profile",
+        "--account",
+        "--rpc-url",
+        "--deployments",
+        *re.findall(r"--[\w-]+", described),
+    }
+
+
 def _faults(lines: Iterable[str]) -> Iterator[str]:
     """The lines with a `rackstream NOUN …` whose verb or options do not exist."""
     for line in lines:
@@ -134,9 +148,9 @@ def _faults(lines: Iterable[str]) -> Iterator[str]:
         if found is None:
             continue
         command, rest = find_command(found[1].split())
-        if not command.params and not isinstance(command, click.Group):
-            continue  # A service, which parses its arguments itself.
         known = {flag for part in command.params for flag in (*part.opts, *part.secondary_opts)}
+        if not command.params and not isinstance(command, click.Group):
+            known = _service_options(command.name)
         options = {re.split("[=,)]", word)[0] for word in rest if word.startswith("--")}
         lacks_verb = isinstance(command, click.Group) and rest and rest[0][0].islower()
         if lacks_verb or options - known - {"--help", "--network"}:
@@ -152,14 +166,25 @@ def test_document__verbs_and_options_that_it_names__exist():
     assert not unknown
 
 
+def _texts(node: ast.AST) -> Iterator[str]:
+    """Every string below a node. An f-string stays whole, with "1" for each value."""
+    if isinstance(node, ast.JoinedStr):
+        yield "".join(part.value if isinstance(part, ast.Constant) else "1" for part in node.values)
+    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+        yield node.value
+    else:
+        for child in ast.iter_child_nodes(node):
+            yield from _texts(child)
+
+
 def test_hints__in_the_sources__name_verbs_and_options_that_exist():
-    texts = [
-        text
-        for path in files("api/rackstream", ".py")
-        for node in ast.walk(python_tree(path))
-        if isinstance(node, ast.Constant) and isinstance(text := node.value, str)
-    ]
-    hints = [hint for text in texts for hint in re.findall(r"`(rackstream [^`]+)", text)]
+    texts = [text for path in files("api/rackstream", ".py") for text in _texts(python_tree(path))]
+    texts += [path.read_text() for path in files("api/rackstream", ".html")]
+    nouns = "|".join(COMMANDS)
+    whole = re.compile(rf"(?:`|<code>|^(?=rackstream (?:{nouns}) ))(rackstream [^`<]+)")
+    short_form = re.compile(rf"`((?:{nouns}) [a-z-][^`]*)`")
+    hints = [hint for text in texts for hint in whole.findall(text)]
+    hints += [f"rackstream {hint}" for text in texts for hint in short_form.findall(text)]
     assert not list(_faults(hints))
     assert not [hint for hint in hints if _RUN.match(hint)]
 

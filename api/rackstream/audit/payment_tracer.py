@@ -243,6 +243,22 @@ class PaymentTracer(TraceReader):
             key=lambda event: event.position,
         )
         sent = amount - fee - sum(event.fields["amountUsd6"] for event in royalties)
+        return await self._arrive(
+            trace, income, outcome=outcome, sent=sent, root=root, collected=collected
+        )
+
+    async def _arrive(
+        self,
+        trace: TraceBuilder,
+        income: Fraction,
+        *,
+        outcome: DecodedEvent,
+        sent: int,
+        root: bytes,
+        collected: DecodedEvent,
+    ) -> dict[LogPosition, Fraction]:
+        """Follow `income`, a part of `sent`, into the waterfall. It may have been deferred."""
+        cluster_id = trace.proven.receipt.cluster_id
         if outcome.name == "IncomeDeferred":
             forwarded = await self._events(
                 self._payments,

@@ -13,5 +13,3 @@ import rackstream.features.sales.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
 
 __all__ = ["cluster"]
-
-cluster.common = ("list", "view", "outlook", "history", "returns", "uptime", "sales", "parties")

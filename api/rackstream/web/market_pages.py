@@ -17,7 +17,7 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.delivery_risks import refund_warnings
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
-from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
+from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of

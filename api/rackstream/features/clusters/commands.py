@@ -20,7 +20,11 @@ if TYPE_CHECKING:
     from rackstream.features.clusters.spec_changes import Change
     from rackstream.kit.cli.run import Run
 
-cluster = Noun("cluster", "See clusters; register, run and retire them.")
+cluster = Noun(
+    "cluster",
+    "View clusters and their returns, or manage your own.",
+    common=("list", "view", "outlook", "history", "returns", "uptime", "sales", "parties"),
+)
 
 ISSUER_OR_TRUSTEE: Final = "the cluster's issuer; if its shares were offered, its trustee"
 

@@ -42,7 +42,11 @@ if TYPE_CHECKING:
 HOURS_SHOWN: Final = 12
 _CHANGES_SHOWN: Final = 20
 
-income = Noun("income", "Claim what your shares earned; pay and distribute a cluster's income.")
+income = Noun(
+    "income",
+    "Claim, pay and distribute income.",
+    common=("claim", "pay", "import", "prepay", "distribute", "pay-holders"),
+)
 
 dollars_option = click.option(
     "--dollars", "amount", type=SixDecimals(), required=True, help="The amount."

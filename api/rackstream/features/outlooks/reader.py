@@ -124,14 +124,12 @@ class OutlookReader:
             debts = tuple(_debts(loans, sheet, awaits_gpus)) if loans and sheet else ()
             deal = _deal(cluster, debts, block.time)
             outlook = _outlook(cluster, deal, payers, sheet, quotes.ask_usd6)
-        warnings = [outlook.warning] if outlook.warning else []
-        if tranches and not loans:
-            warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
-        if offering and Kind.AUCTION in marks(await self.notices.read(reading, cluster_id)):
-            warnings.insert(
-                0, "The GPUs are being auctioned. If they are sold, none of this holds."
-            )
-        outlook = replace(outlook, warning=" ".join(warnings) or None)
+        labels = marks(await self.notices.read(reading, cluster_id)) if offering else []
+        outlook = _with_warnings(
+            outlook,
+            is_auctioned=Kind.AUCTION in labels,
+            has_unknown_loans=bool(tranches) and not loans,
+        )
         has_failed = offering is not None and offering.state is OfferingState.FAILED
         if has_failed or cluster.registered.status is ClusterStatus.RETIRED:
             outlook = replace(outlook, deal=replace(outlook.deal, hours=0))
@@ -145,11 +143,6 @@ class OutlookReader:
             for lease in book.leases_in(cluster.id)
             if lease.rent_from_usd6(now) and lease.lessee not in payers.related
         ]
-        offices = dict(payers.offices)
-        if loans:
-            agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6}
-            if agents:
-                offices["lenders’ agent"] = sorted(agents)
         income_check = await self.notices.income.check(payers, cluster_id)
         forecast = None
         delivery = None
@@ -166,7 +159,7 @@ class OutlookReader:
             income=payers.income,
             income_check=income_check,
             income_status=status,
-            offices=offices,
+            offices={**payers.offices, **_agents(loans)},
             contracted_usd6=sum(lease.rent_from_usd6(now) for lease in leases),
             contracted_until=max(
                 (lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None
@@ -175,6 +168,20 @@ class OutlookReader:
             forecast=forecast,
             delivery=delivery,
         )
+
+
+def _with_warnings(outlook: Outlook, *, is_auctioned: bool, has_unknown_loans: bool) -> Outlook:
+    warnings = [outlook.warning] if outlook.warning else []
+    if is_auctioned:
+        warnings.insert(0, "The GPUs are being auctioned. If they are sold, none of this holds.")
+    if has_unknown_loans:
+        warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
+    return replace(outlook, warning=" ".join(warnings) or None)
+
+
+def _agents(loans: LoansReading | None) -> dict[str, list[Address]]:
+    agents = {loan.state.terms.agent for loan in (loans.loans if loans else ()) if loan.debt_usd6}
+    return {"lenders’ agent": sorted(agents)} if agents else {}
 
 
 def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:

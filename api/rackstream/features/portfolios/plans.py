@@ -37,7 +37,8 @@ from rackstream.features.trades.messages import (
     share_count,
 )
 from rackstream.features.trades.orders import Take, cost_of
-from rackstream.features.trades.plans import TradePlanner, money_obstacle, require_ranges
+from rackstream.features.trades.plans.checks import money_obstacle, require_ranges
+from rackstream.features.trades.plans.planner import TradePlanner
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
 from rackstream.formatting import UNIT, cents, dollars, percent, price
 from rackstream.types import Address, ClusterId

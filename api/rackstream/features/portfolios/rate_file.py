@@ -39,6 +39,8 @@ _CODES: Final = {"BITCOIN": "BTC", "XBT": "BTC", "EURO": "EUR"}
 _MIN_RATE: Final = 1_000
 """The smallest accepted rate, in millionths. A smaller rate would lose too much to rounding."""
 
+_Cells = Sequence[tuple[int, Sequence[str]]]
+
 
 def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") -> DailyRates | None:
     """Read a currency's daily rates from the first file that has them. Returns None for dollars or
@@ -84,42 +86,60 @@ class RateFiles:
         return self._read(currency, changed)
 
 
-def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
+def _open(path: Path, code: str, layout: Layout) -> Rows:
     columns = _DATE, _RATE, _SYMBOL, Column("currency", (code,), is_required=False)
     lines = list(islice(table_lines(path, columns, layout), MAX_DAYS + 1))
     if len(lines) > MAX_DAYS:
         raise TableRefused(f"more than {MAX_DAYS:,} rows: use daily rates", limit=MAX_DAYS)
     if lines and not layout.columns and _HEADERLESS.match(lines[0]):
         layout = replace(layout, columns={"date": "#1", "rate": "#5"})
-    rows = Rows(lines, columns, layout)
+    return Rows(lines, columns, layout)
+
+
+def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
+    rows = _open(path, code, layout)
     # The ECB has a column for each currency, with its amount per euro.
     names = {name.upper() for name in (*rows.other_columns().values(), code)}
     is_ecb = rows.place("rate").name.strip().upper() == "USD" and "JPY" in names
     if is_ecb and code != "EUR" and "currency" not in rows:
         return None
     cells = [(row, found) for row, found in rows if found[0].strip() and not rows.is_summary()]
-    dates = parse_days([(row, found[0]) for row, found in cells], rows.separator, layout)
+    dates = parse_days([(row, found[0]) for row, found in cells], rows.separator, rows.layout)
     days = dict(zip((row for row, _ in cells), dates, strict=True))
     prices = _rates([(row, found[1]) for row, found in cells], "rate", rows)
     if is_ecb:
         source = "ECB euro reference rates"
-        per_euro = dict.fromkeys(prices, Fraction(1))
-        if code != "EUR":
-            per_euro = _rates([(row, found[3]) for row, found in cells], "currency", rows)
-        by_row = {row: per_euro[row] / prices[row] for row in prices if row in per_euro}
+        by_row = _through_euros(prices, cells, code, rows)
     else:
-        pairs = {row: _pair(found[2].strip() or path.name, code) for row, found in cells}
-        named = {row: pair for row, pair in pairs.items() if pair and row in prices}
-        by_row = {
-            row: 1 / prices[row] if pair[0] == code else prices[row] for row, pair in named.items()
-        }
-        listed = ", ".join(sorted({"/".join(pair) for pair in named.values()}))
+        by_row, listed = _from_pairs(prices, cells, code, path.name)
         source = f"{listed}, column {shown(rows.place('rate').name.strip())}"
     per_dollar: dict[date, Fraction] = {}
     for row, rate in by_row.items():
         if per_dollar.setdefault(days[row], rate) != rate:
             raise TableRefused(f"a second rate for {days[row]}: use daily rates", row=row)
     return DailyRates(code, f"{path.name} ({source})", per_dollar, is_ecb) if per_dollar else None
+
+
+def _through_euros(
+    prices: dict[int, Fraction], cells: _Cells, code: str, rows: Rows
+) -> dict[int, Fraction]:
+    """Convert the dollar's prices per euro into each row's amount of the currency per dollar."""
+    per_euro = dict.fromkeys(prices, Fraction(1))
+    if code != "EUR":
+        per_euro = _rates([(row, found[3]) for row, found in cells], "currency", rows)
+    return {row: per_euro[row] / prices[row] for row in prices if row in per_euro}
+
+
+def _from_pairs(
+    prices: dict[int, Fraction], cells: _Cells, code: str, file_name: str
+) -> tuple[dict[int, Fraction], str]:
+    """Return each row's amount of the currency per dollar, and the names of the pairs."""
+    pairs = {row: _pair(found[2].strip() or file_name, code) for row, found in cells}
+    named = {row: pair for row, pair in pairs.items() if pair and row in prices}
+    by_row = {
+        row: 1 / prices[row] if pair[0] == code else prices[row] for row, pair in named.items()
+    }
+    return by_row, ", ".join(sorted({"/".join(pair) for pair in named.values()}))
 
 
 def _pair(text: str, code: str) -> tuple[str, str] | None:

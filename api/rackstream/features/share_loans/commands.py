@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from rackstream.features.share_loans.plans.context import ShareLoanContext
     from rackstream.kit.cli.run import Run
 
-share_loan = Noun("share-loan", "Borrow or lend against shares.")
+share_loan = Noun(
+    "share-loan", "Borrow or lend against shares.", common=("list", "view", "borrow", "repay")
+)
 
 _borrower_option = click.option("--borrower", type=Wallet(), required=True, help="The borrower.")
 _own_option = click.option("--borrower", type=Wallet(), help="The borrower. Default: you.")

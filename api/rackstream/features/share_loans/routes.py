@@ -36,7 +36,7 @@ from rackstream.features.share_loans.schemas import (
     listed_loan,
     listed_offer,
 )
-from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
+from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.formatting import price
 from rackstream.kit.web.api import (
     AddressPath,

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from rackstream.chain.plan import Plan
-    from rackstream.features.trades.plans import TradePlanner
+    from rackstream.features.trades.plans.planner import TradePlanner
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -175,7 +175,7 @@ async def _trade(
 ) -> None:
     from rackstream.features.trades.messages import describe_outcome
     from rackstream.features.trades.orders import Order, cost_of, units_of
-    from rackstream.features.trades.plans import OfferDraft
+    from rackstream.features.trades.plans.planner import OfferDraft
 
     if (shares is None) == (dollars is None):
         raise click.UsageError(f"give either {option('shares')} or {option('dollars')}")
@@ -206,7 +206,7 @@ async def _trade(
 
 
 def _planner(run: Run) -> TradePlanner:
-    from rackstream.features.trades.plans import TradePlanner
+    from rackstream.features.trades.plans.planner import TradePlanner
 
     return TradePlanner(run.platform)
 

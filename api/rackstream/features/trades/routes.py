@@ -22,7 +22,12 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.trades.messages import TradeRefused, describe_quote, share_count
 from rackstream.features.trades.orders import Order, Take
-from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft, TradePlanner, near_market
+from rackstream.features.trades.plans.planner import (
+    DEFAULT_HOURS,
+    OfferDraft,
+    TradePlanner,
+    near_market,
+)
 from rackstream.features.trades.reader import TradeCache
 from rackstream.features.trades.schemas import (
     ShareOffersAnswer,

@@ -14,7 +14,7 @@ from rackstream.errors import ContractReverted, TransactionRefused
 from rackstream.features.trades import commands
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import TradeRefused
-from rackstream.features.trades.plans import TradePlanner
+from rackstream.features.trades.plans.planner import TradePlanner
 from tests.support.ape_chain import simulate
 from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace

@@ -18,7 +18,7 @@ from rackstream.features.leases import plans as leases
 from rackstream.features.share_loans.plans import lender_plans
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft
-from rackstream.features.trades.plans import OfferDraft, TradePlanner
+from rackstream.features.trades.plans.planner import OfferDraft, TradePlanner
 from rackstream.types import BPS, EPOCH_SECONDS, Address
 
 HOURS = 29 * 24

@@ -16,7 +16,8 @@ from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.trades.messages import describe_rule, share_count
-from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
+from rackstream.features.trades.plans.checks import find_offer, require_ranges
+from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.formatting import dollars, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 

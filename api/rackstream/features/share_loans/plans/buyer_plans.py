@@ -10,7 +10,7 @@ from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.messages import describe_rule, share_count
-from rackstream.features.trades.plans import holding_bounds, nearest_passing, require_ranges
+from rackstream.features.trades.plans.checks import holding_bounds, nearest_passing, require_ranges
 from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import UINT64_MAX, Address
 

@@ -21,7 +21,7 @@ from rackstream.features.share_loans.reader.positions import (
 )
 from rackstream.features.shares.reader import transfer_refusal
 from rackstream.features.trades.messages import BLOCKED
-from rackstream.features.trades.plans import money_obstacle
+from rackstream.features.trades.plans.checks import money_obstacle
 from rackstream.formatting import price
 from rackstream.types import Address, ClusterId
 

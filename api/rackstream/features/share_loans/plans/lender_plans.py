@@ -16,7 +16,8 @@ from rackstream.features.share_loans.contract import (
 )
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.context import ShareLoanContext
-from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
+from rackstream.features.trades.plans.checks import find_offer, require_ranges
+from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId

@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
-share = Noun("share", "Issue, transfer, limit and freeze a cluster's shares.")
+share = Noun(
+    "share", "Issue, transfer, limit and freeze a cluster's shares.", common=("transfer", "holders")
+)
 
 _COUNTRY: Final = click.IntRange(1, 999)
 _wallet_option = click.option("--wallet", type=Wallet(), required=True, help="The holder's wallet.")

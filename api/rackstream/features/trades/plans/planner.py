@@ -1,25 +1,20 @@
-"""Plans the transactions that post, take and cancel offers of shares."""
+"""Turns an offer, a trade or a market order into a plan with its terms."""
 
 from __future__ import annotations
 
-import asyncio
-import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
-from typing import Final, Protocol, TypeVar
+from typing import Final
 
 from rackstream.chain.contracts import (
     ZERO_ADDRESS,
     ClusterShare,
-    IdentityRegistry,
-    Stablecoin,
 )
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Recheck, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
-from rackstream.errors import ChainError, Conflict, ContractReverted, NotFound, UndecodableAnswer
+from rackstream.errors import ChainError, ContractReverted, NotFound
 from rackstream.features.income.reader import newest_block
 from rackstream.features.notices.accrued import accrued_terms
 from rackstream.features.notices.reader import NoticeReader
@@ -29,14 +24,19 @@ from rackstream.features.trades import messages as words
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.features.trades.messages import TradeRefused, share_count
 from rackstream.features.trades.orders import Order, Take, cost_of, units_of
+from rackstream.features.trades.plans.allowances import Allowances
+from rackstream.features.trades.plans.checks import (
+    TradeCheck,
+    find_offer,
+    money_obstacle,
+    require_ranges,
+)
 from rackstream.features.trades.reader import (
-    ID_DIGITS,
     CoveredOffer,
     PostedShareOffer,
     Quotes,
     ShareOfferReader,
     TradeBook,
-    covered_shares,
     short_id,
 )
 from rackstream.formatting import cents, price, shares, utc
@@ -47,8 +47,6 @@ MAX_HOURS: Final = 720
 
 REPEAT_SECONDS: Final = EPOCH_SECONDS
 """If a similar trade is more recent than this, an order may be a retry of that trade."""
-
-_OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +83,7 @@ class TradePlanner:
         self._offers = offers or ShareOfferReader(platform)
         self._notices = notices or NoticeReader(platform)
         self._coin = platform.stablecoin
+        self._allowances = Allowances(platform, market.address, self._offers)
 
     async def post(self, maker: Address, draft: OfferDraft) -> Plan:
         """Plan to post an offer. The maker must have the shares or dollars now."""
@@ -114,7 +113,7 @@ class TradePlanner:
             and now < posted_offer.terms.expires_at
             and replace(posted_offer.terms, expires_at=offer.expires_at, salt=offer.salt) == offer
         )
-        approval = await self._approval(maker, offer, offer.shares, share, now)
+        approval = await self._allowances.for_trade(maker, offer, offer.shares, share, now)
         warnings = words.warn_maker(offer, await self._quotes(offer.cluster_id, now))
         warnings += await read_share_warnings(self._platform, offer.cluster_id, not offer.is_sale)
         warnings += await self._accrued_terms(offer, buys=not offer.is_sale)
@@ -128,7 +127,7 @@ class TradePlanner:
             invests_in=[offer.cluster_id],
             party=None if offer.is_sale else "holders",
             summary=words.summarise_offer(offer),
-            recheck=self._recheck(maker, [(offer, offer.shares)], approval),
+            recheck=self._allowances.recheck(maker, [(offer, offer.shares)], approval),
         )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
@@ -150,7 +149,7 @@ class TradePlanner:
         action = self.market.step(
             "take", astuple(terms), units, text=words.describe_take(terms, units)
         )
-        approval = await self._approval(taker, terms, units, share, now)
+        approval = await self._allowances.for_trade(taker, terms, units, share, now)
         if approval is None:
             await self._simulate(action, taker)
         warnings = words.warn_taker(terms, await self._quotes(terms.cluster_id, now))
@@ -166,7 +165,7 @@ class TradePlanner:
             summary=words.summarise_trade(
                 terms.cluster_id, units, terms.quote_usd6(units), buys=terms.is_sale
             ),
-            recheck=self._recheck(taker, [(terms, units)], approval),
+            recheck=self._allowances.recheck(taker, [(terms, units)], approval),
         )
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
@@ -222,7 +221,7 @@ class TradePlanner:
             summary=words.summarise_trade(
                 cluster_id, units_of(takes), cost_of(takes), buys=order.is_purchase
             ),
-            recheck=self._recheck(taker, trades, approval),
+            recheck=self._allowances.recheck(taker, trades, approval),
         )
         return plan, takes
 
@@ -253,13 +252,15 @@ class TradePlanner:
             if cost > (held := await self._coin.balance_of(taker)):
                 text = f"The purchase costs {price(cost)}, and you have {price(held)}."
                 raise TradeRefused(text, value=cost, limit=held)
-            approval = await self._dollar_approval(taker, cost)
+            approval = await self._allowances.for_dollars(taker, cost)
         else:
             share = await self._traded_share(first.cluster_id)
             if units > (held := await share.read("availableBalanceOf", taker)):
                 text = f"The sale needs {share_count(units)}, and you can sell {shares(held)}."
                 raise TradeRefused(text, value=units, limit=held)
-            approval = await self._approval(taker, first, units, share, await self._platform.now())
+            approval = await self._allowances.for_trade(
+                taker, first, units, share, await self._platform.now()
+            )
         steps = [approval] if approval else []
         for take in takes:
             data = self.market.encode("take", astuple(take.offer.terms), take.units) + tag
@@ -318,80 +319,6 @@ class TradePlanner:
         if rule and (offer.reserved_for or other_party not in rule):
             return words.describe_rule(rule)
         return await money_obstacle(self._coin, maker)
-
-    async def _approval(
-        self, account: Address, offer: ShareOffer, units: int, share: ClusterShare, now: int
-    ) -> Step | None:
-        if offer.is_sale != (account == offer.maker):
-            return await self._dollar_approval(account, offer.quote_usd6(units))
-        offered = await self._offered_units(account, offer.cluster_id, now)
-        return await self._allow(account, share, units, offered, share_count)
-
-    async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
-        """Build an approval, if needed, that covers both this cost and the buyer's open bids."""
-        offered = await self._offered_usd6(buyer, await self._platform.now())
-        return await self._allow(buyer, self._coin, cost_usd6, offered, price)
-
-    def _recheck(
-        self, account: Address, trades: Sequence[tuple[ShareOffer, int]], approval: Step | None
-    ) -> Recheck:
-        """Build the check that the allowance will cover these trades and all open offers. An
-        approval replaces the one before it, which a newer offer of the account may need."""
-        first, _ = trades[0]
-        sells = first.is_sale == (account == first.maker)
-
-        async def recheck() -> None:
-            now = await self._platform.now()
-            token: ClusterShare | Stablecoin = self._coin
-            if sells:
-                token = await self._platform.share(first.cluster_id)
-                offered = await self._offered_units(account, first.cluster_id, now)
-                needed = sum(units for _, units in trades)
-            else:
-                offered = await self._offered_usd6(account, now)
-                needed = sum(offer.quote_usd6(units) for offer, units in trades)
-            if approval is None:
-                allowed = await token.read("allowance", account, self.market.address)
-            else:
-                allowed = approval.approved_amount
-            if allowed < offered + needed:
-                raise OutOfDate("another order of yours has changed the allowance that it needs")
-
-        return recheck
-
-    async def _offered_units(self, seller: Address, cluster_id: int, now: int) -> int:
-        sales = await self._open_offers(seller, now, is_sale=True)
-        return sum(sale.left for sale in sales if sale.terms.cluster_id == cluster_id)
-
-    async def _offered_usd6(self, buyer: Address, now: int) -> int:
-        bids = await self._open_offers(buyer, now, is_sale=False)
-        return sum(bid.terms.quote_usd6(bid.left) for bid in bids)
-
-    async def _open_offers(
-        self, maker: Address, now: int, *, is_sale: bool
-    ) -> list[PostedShareOffer]:
-        return [
-            offer
-            for offer in (await self._book()).open_offers(now)
-            if (offer.terms.maker, offer.terms.is_sale) == (maker, is_sale)
-        ]
-
-    async def _allow(
-        self,
-        account: Address,
-        token: ClusterShare | Stablecoin,
-        amount: int,
-        offered: int,
-        in_words: Callable[[int], str],
-    ) -> Step | None:
-        """Build an approval for `amount` plus `offered`, unless the allowance already covers both.
-        `offered` is the allowance that the account's open offers need."""
-        total = offered + amount
-        if await token.read("allowance", account, self.market.address) >= total:
-            return None
-        text = f"First allow the market to move {in_words(total)}"
-        text += f", including {in_words(offered)} for your open offers." if offered else "."
-        return token.step("approve", self.market.address, total, text=text)
 
     async def _taken_before(self, offer: PostedShareOffer, taker: Address) -> str | None:
         parties = offer.terms.seller_and_buyer(taker)
@@ -457,155 +384,3 @@ def _check_draft(draft: OfferDraft) -> None:
         ("smallest trade", draft.min_shares, 0, draft.shares, shares),
         ("number of hours", draft.hours, 1, MAX_HOURS, str),
     )
-
-
-class TradeCheck:
-    """Checks whether a taker can trade with one offer, and finds quantities that would pass.
-
-    Set `is_later` for each trade of an order except the first. The taker's minimum holding is then
-    not checked, because the check cannot see the order's earlier trades.
-    """
-
-    def __init__(
-        self,
-        platform: Platform,
-        share: ClusterShare,
-        offer: PostedShareOffer,
-        taker: Address,
-        makers_funds: int,
-        *,
-        is_later: bool = False,
-    ) -> None:
-        self._is_later = is_later
-        self._platform = platform
-        self._coin = platform.stablecoin
-        self._share = share
-        self._offer = offer
-        self._taker = taker
-        self._covered = covered_shares(offer, makers_funds)
-        self._seller, self._buyer = offer.terms.seller_and_buyer(taker)
-
-    async def require_possible(self, units: int, now: int) -> None:
-        """Raise TradeRefused if the trade would fail even with the taker's token approval."""
-        if reason := await self._obstacle_to_all(now):
-            raise TradeRefused(reason, value=units)
-        if reason := await self._obstacle(units):
-            nearest = await self._nearest(units)
-            others = f" {' or '.join(map(share_count, nearest))} would pass." if nearest else ""
-            raise TradeRefused(reason + others, value=units, limit=nearest)
-
-    async def _obstacle_to_all(self, now: int) -> str | None:
-        terms = self._offer.terms
-        if not self._offer.is_open(now):
-            return words.EXPIRED if now >= terms.expires_at else words.NOT_OPEN
-        if self._taker == terms.maker:
-            return words.OWN_OFFER
-        if terms.reserved_for not in (None, self._taker):
-            return f"This offer is reserved for {terms.taker}."
-        return await money_obstacle(self._coin, self._seller, self._buyer)
-
-    async def _obstacle(self, units: int) -> str | None:
-        terms = self._offer.terms
-        left = self._offer.left
-        cost = terms.quote_usd6(units)
-        smallest = min(terms.min_shares, left)
-        if not units:
-            return "The number of shares must be more than 0."
-        if units > left:
-            return f"The offer has {share_count(left)} left."
-        if units < smallest:
-            return f"The smallest trade of this offer is {share_count(smallest)}."
-        if not cost:
-            return f"The price of {share_count(units)} comes to zero."
-        transfer = terms.cluster_id, self._seller, self._buyer, units
-        rule = await transfer_refusal(self._platform, *transfer)
-        is_takers = ("receiver" if terms.is_sale else "sender") in rule
-        if rule and not (self._is_later and is_takers and "least holding" in rule):
-            return words.describe_rule(rule)
-        if cost > (held := await self._coin.balance_of(self._buyer)):
-            return f"The trade costs {price(cost)}, and the buyer has {price(held)}."
-        if units > self._covered:
-            return f"The approval of the offer’s maker covers {share_count(self._covered)}."
-        return None
-
-    async def _nearest(self, units: int) -> list[int]:
-        """Find the amounts nearest to `units` that can be traded. The candidates are the bounds at
-        which a rule or a balance begins to prevent the trade."""
-        terms = self._offer.terms
-        bounds, available, dollars = await asyncio.gather(
-            holding_bounds(self._platform.identity, self._share.address, self._seller, self._buyer),
-            self._share.read("availableBalanceOf", self._seller),
-            self._coin.balance_of(self._buyer),
-        )
-        min_with_a_price = terms.shares_for(0) + 1
-        max_affordable = terms.shares_for(dollars)
-        bounds |= {terms.min_shares, min_with_a_price}
-        bounds |= {available, max_affordable, self._covered}
-        return await nearest_passing(units, bounds, self._obstacle)
-
-
-async def money_obstacle(coin: Stablecoin, *parties: Address) -> str | None:
-    """Return a reason if the stablecoin is paused or has blocked a party, else None."""
-    with suppress(ContractReverted, UndecodableAnswer):
-        if await coin.is_paused():
-            return words.PAUSED
-    with suppress(ContractReverted, UndecodableAnswer):
-        for party in parties:
-            if await coin.is_blacklisted(party):
-                return words.BLOCKED
-    return None
-
-
-class _Identified(Protocol):
-    @property
-    def id(self) -> bytes: ...
-
-
-_Offer = TypeVar("_Offer", bound=_Identified)
-
-
-def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> _Offer:
-    """Find the offer whose id starts with `text`. Raises `refusal` unless exactly one matches."""
-    digits = _OFFER_ID.fullmatch(text.strip().lower())
-    if digits is None:
-        raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
-    found = [offer for offer in offers if offer.id.hex().startswith(digits[1])]
-    if len(found) != 1:
-        raise refusal(f"{len(found) or 'No'} offers have the id {digits[0]}.", value=text)
-    return found[0]
-
-
-def require_ranges(
-    refusal: type[Conflict], *fields: tuple[str, int, int, int, Callable[[int], str]]
-) -> None:
-    """Raise `refusal` for a field out of range. A field is (name, value, min, max, format)."""
-    for name, value, minimum, maximum, in_words in fields:
-        if not minimum <= value <= maximum:
-            raise refusal(
-                f"The {name} is {in_words(value)}. It must be {in_words(minimum)} to"
-                f" {in_words(maximum)}.",
-                value=value,
-                limit=[minimum, maximum],
-            )
-
-
-async def holding_bounds(
-    rules: IdentityRegistry, share: Address, seller: Address, buyer: Address
-) -> set[int]:
-    """Return the quantities at which a sale reaches a holding limit of the buyer or seller."""
-    min_holding, max_holding, *_ = await rules.read("limitsOf", share)
-    sellers = await rules.read("investorHolding", share, seller)
-    buyers = await rules.read("investorHolding", share, buyer)
-    return {min_holding - buyers, max_holding - buyers, sellers - min_holding, sellers}
-
-
-async def nearest_passing(
-    units: int, bounds: Iterable[int], obstacle: Callable[[int], Awaitable[str | None]]
-) -> list[int]:
-    """Find the nearest quantities below and above `units` for which `obstacle` finds no problem.
-
-    Only the quantities in `bounds` are tried. Each starts or ends a range that the rules allow.
-    """
-    passing = [bound for bound in sorted(bounds) if bound > 0 and not await obstacle(bound)]
-    smaller = [bound for bound in passing if bound < units]
-    return smaller[-1:] + passing[len(smaller) :][:1]

@@ -1,0 +1,1 @@
+"""Plans the transactions that post, take and cancel offers of shares."""
