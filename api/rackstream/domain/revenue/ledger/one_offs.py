@@ -8,6 +8,7 @@ from typing import Final
 from rackstream.domain.revenue.ledger.awaited import MAX_WAIT_HOURS
 from rackstream.domain.revenue.ledger.entries import MAX_CYCLE_HOURS, SIMILAR, WINDOW_HOURS
 from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.types import DAY_HOURS
 
 _FAR_ABOVE: Final = 2
 
@@ -32,15 +33,27 @@ def is_windfall(payment: Payment, payments: Sequence[Payment], first: int, usual
     hours = max(hours, WINDOW_HOURS)
     if hours > MAX_CYCLE_HOURS or not is_large(payment.net_usd6, usual_usd6, hours):
         return False
-    record_usd6 = 0
-    for other in payments:
-        if other is payment or abs(other.epoch - payment.epoch) > MAX_WAIT_HOURS:
-            continue
-        is_similar = other.net_usd6 * SIMILAR >= payment.net_usd6
-        if is_similar and other.prepaid_in is None:
-            return False
-        if 0 <= payment.epoch - other.epoch <= hours:
-            record_usd6 += other.net_usd6 * hours // max(len(other.period or ()), hours)
-    # A cluster's first invoice has no record to exceed.
-    has_record = 10 * record_usd6 > usual_usd6 * hours
-    return payment.net_usd6 > _FAR_ABOVE * record_usd6 and (has_record or not is_invoice)
+    if any(_repeats(other, payment) for other in payments):
+        return False
+    others = [other for other in payments if other is not payment]
+    before = range(payment.epoch - hours, payment.epoch + 1)
+    after = range(payment.epoch, payment.epoch + hours + 1)
+    record_usd6 = max(_received_usd6(others, before), _received_usd6(others, after))
+    # A cluster's first rent has no record to exceed.
+    has_record = record_usd6 > usual_usd6 * DAY_HOURS
+    may_be_first_rent = not has_record and (is_invoice or hours == WINDOW_HOURS)
+    return payment.net_usd6 > _FAR_ABOVE * record_usd6 and not may_be_first_rent
+
+
+def _repeats(other: Payment, payment: Payment) -> bool:
+    is_near = other is not payment and abs(other.epoch - payment.epoch) <= MAX_WAIT_HOURS
+    return is_near and other.prepaid_in is None and other.net_usd6 * SIMILAR >= payment.net_usd6
+
+
+def _received_usd6(payments: Sequence[Payment], epochs: range) -> int:
+    """Sum the payments of these epochs. One for a longer period counts in proportion."""
+    return sum(
+        paid.net_usd6 * len(epochs) // max(len(paid.period or ()), len(epochs))
+        for paid in payments
+        if paid.epoch in epochs
+    )
