@@ -84,7 +84,7 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
     wallet.accounts = [lender.address]
     page = await open_page(f"/portfolio/{lender.address}")
     place = page.locator(".hero")
-    await expect(place).to_contain_text(f"This includes {dollars(due)} from cluster 1")
+    await expect(place).to_contain_text(f"This includes {dollars(due)} from {HOSTILE_NAME}")
     await place.get_by_role("button", name="Claim").click()
 
     await expect(place.locator(".note")).to_contain_text(f"{price(due)} was paid to")

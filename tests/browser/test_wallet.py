@@ -7,7 +7,7 @@ from ape import chain, networks
 from ape.api import AccountAPI
 from playwright.async_api import expect
 
-from rackstream.formatting import dollars
+from rackstream.formatting import cents, dollars
 from tests.browser.conftest import Market, keep_picture
 from tests.support.browser_wallet import PENDING, REJECTED, UNKNOWN_CHAIN
 from tests.support.enforcement import ALL
@@ -41,7 +41,7 @@ async def test_claim__everywhere__says_what_the_chain_paid(open_page, market, ho
     await expect(page.locator(NOTE)).to_contain_text(f"{dollars(paid)} to {holder.address[:6]}")
     assert [one["to"] for one in wallet.sent()] == [desk.address]
     # The page shows the state after the claim.
-    await expect(page.locator("tfoot [data-head=Claimed]")).to_have_text(dollars(paid))
+    await expect(page.locator(".gain-sum dd").first).to_have_text(cents(paid))
     await keep_picture(page, "claimed-light")
 
 

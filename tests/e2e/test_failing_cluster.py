@@ -64,7 +64,7 @@ def portfolio_page(platform, visitor, who, part):
 
 def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(platform, visitor):
     platform.claim(LENDER).send()
-    (loan,) = platform.loans(DUNE).loans
+    (loan,) = platform.loan(DUNE).loans
     lent, row = in_dune(platform, LENDER)
 
     assert lent.is_in_default
@@ -82,7 +82,7 @@ def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(plat
 
 
 def test_gain__defaulted_loan_is_sent_away__keeps_its_loss(platform, story):
-    (loan,) = platform.loans(DUNE).loans
+    (loan,) = platform.loan(DUNE).loans
     erc20 = platform.web3.eth.contract(loan.loan, abi=platform.contract("Stablecoin").abi)
     lender, dealer = (platform.as_account(who).address for who in (LENDER, DEALER))
     position, row = in_dune(platform, LENDER)
@@ -136,7 +136,7 @@ def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
 
 def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story, visitor):
     list(story)
-    (loan,) = platform.loans(DUNE).loans
+    (loan,) = platform.loan(DUNE).loans
     coin = platform.contract("Stablecoin")
     route = {"from": loan.loan, "to": platform.as_account(LENDER).address}
     received = sum(log.args.value for log in coin.events.Transfer.get_logs(route, from_block=1))

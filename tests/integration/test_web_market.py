@@ -51,6 +51,19 @@ async def _documented(server: httpx.AsyncClient, path: str, address: str = "", *
     return found
 
 
+async def test_front_page__only_a_later_cluster_has_an_offer__lists_it_to_buy(
+    server, place, monkeypatch
+):
+    monkeypatch.setattr("rackstream.web.front_page.CLUSTERS_A_PAGE", 1)
+    place.scenario.live_cluster([place.ada], [1_000 * SHARE])
+    await asyncio.to_thread(place.run, "trade --cluster 2 --sell 100 --price 30", place.ada)
+
+    page = (await server.get("/")).text
+
+    assert 'class="card shares" id="shares1"' in page
+    assert 'class="card shares for-sale" id="shares2"' in page
+
+
 async def test_offers__of_several_makers__best_first_and_enough_to_take_them(server, place):
     uncovered, _ = place.post(place.ben, price_usd6=1)
     dear, _ = place.post(place.cy, price_usd6=31 * USD)

@@ -83,7 +83,7 @@ class ShownSum(NamedTuple):
         terms = {"+ Withdrawn": self.taken_out_usd6, "− Invested": self.paid_usd6}
         if usd6 := self.borrowed_usd6:
             terms["+ Borrowed, net" if usd6 > 0 else "− Interest paid"] = abs(usd6)
-        if usd6 := self.transferred_usd6:
+        if self.paid_usd6 and (usd6 := self.transferred_usd6):
             terms["− Transferred in" if usd6 > 0 else "+ Transferred out"] = abs(usd6)
         return terms
 

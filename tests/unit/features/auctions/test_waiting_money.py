@@ -39,6 +39,20 @@ def default_notice(terminal):
     return next(notice for notice in notices if notice["kind"] == "default")
 
 
+def test_auction_notice__prepayment_without_a_refund__counts_for_holders(
+    terminal, wait_with, customer
+):
+    wait_with(prepaid=1_000)
+    start = utc(chain.pending_timestamp + 86_400)[:16]
+    line = f"income prepay 1 --dollars 21000 --days 90 --start '{start}' --no-refund"
+    terminal.ok(line, customer)
+
+    notices = terminal.json("cluster view 1")["notices"]
+
+    (text,) = (notice["text"] for notice in notices if notice["kind"] == "auction")
+    assert "plus up to $14.00 from the $21,000.00 of prepaid revenue" in text
+
+
 def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
     terminal, wait_with, keep, get
 ):
