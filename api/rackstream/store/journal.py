@@ -161,6 +161,15 @@ class JournalStore:
         row = (await self._database.read(query)).one_or_none()
         return None if row is None else _channel(row)
 
+    async def indebted_keys(self, payer: Address) -> list[Address]:
+        """Return the payer's keys that have uncollected charges."""
+        query = text(
+            "select distinct key from charges"
+            " left join collected using (payer, key, cluster_id, model_id)"
+            " where payer = :payer and charged_usd6 > coalesce(collected_usd6, 0)"
+        ).bindparams(payer=address_bytes(payer))
+        return [to_address(row.key) for row in await self._database.read(query)]
+
     async def record_collected(self, payer: Address, key: Address, collected_usd6: int) -> None:
         """Increase a channel's spent amount to at least the amount collected on chain. The stored
         amount can be lower only after a data loss."""

@@ -17,11 +17,11 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import ChainUnavailable
+from rackstream.errors import ChainUnavailable, PaymentRefused
 from rackstream.gateway.group.reports import Reports
 from rackstream.gateway.vouchers import accounts as accounts_module
 from rackstream.gateway.vouchers.accounts import Accounts
-from rackstream.gateway.vouchers.ledger import Channel
+from rackstream.gateway.vouchers.ledger import Channel, Hold
 from rackstream.store.database import Database
 from rackstream.store.journal import JournalEntry, JournalStore, StoredReceipt
 from rackstream.types import ClusterId, Digest, Signature
@@ -270,3 +270,32 @@ async def test_follow__idle_payer__is_not_read_and_is_evicted_if_settled(
     assert channel.payer.requested_usd6 == 0
     assert known.accounts.is_cached(known.payer, channel.key) is bool(open_amount)
     assert (await known.channel()).payer.requested_usd6 == 2 * USD
+
+
+async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its_remedy(
+    known, collector, customer
+):
+    payments = collector.payments
+    other = key_of("the other")
+    payments.authorise(other.address, collector.gateway, USD, FOREVER, sender=customer)
+    await known.note_forty()
+    payments.revoke(KEY.address, collector.gateway, sender=customer)
+    known.accounts.credit_usd6 = 50
+    now = chain.pending_timestamp
+
+    channel = await known.channel(other)
+
+    assert channel.room_usd6(now) == 10
+    remedy = f"payment session {KEY.address} --gateway {collector.gateway} --limit 0.000040 "
+    with pytest.raises(PaymentRefused, match=rf"still owe \$0.000040.*{remedy}"):
+        Hold(channel, 11, now, needs_voucher=False)
+    payments.authorise(KEY.address, collector.gateway, 40, FOREVER, sender=customer)
+    await known.accounts.follow()
+    assert (
+        await known.accounts.payments.collectable_usd6(
+            known.payer, KEY.address, known.accounts.gateway
+        )
+        == 40
+    )
+    assert channel.waits_for_collection(11, now)
+    assert (await known.channel()).room_usd6(now) == 0

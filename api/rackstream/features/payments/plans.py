@@ -141,6 +141,11 @@ async def revoke(platform: Platform, sender: Address, key: Address, gateway: Add
             "This key is not authorised at this gateway. `rackstream payment balance --for"
             f" {sender}` lists your keys."
         )
+    else:
+        terms.append(
+            "If the key has uncollected charges, they reduce your other keys' credit at this"
+            " gateway until you pay them. The gateway's error message then says how."
+        )
     if channel.locked_usd6:
         terms.append(
             f"The gateway can still collect the {price(channel.locked_usd6)} that are locked until"

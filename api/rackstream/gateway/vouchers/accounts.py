@@ -136,32 +136,44 @@ class Accounts:
         return await depth_of(self.client, self.confirmations)
 
     async def _open(self, payer: Address, key: Address) -> Channel:
-        """Read a channel, and cache it if it may be able to pay."""
+        """Read a channel, and cache it if it owes money or may be able to pay."""
         owner = self._payers.get(payer)
         is_new = owner is None
         if owner is None:
             # Registered before it is read, so that no event is missed.
             owner = self._payers[payer] = self._new_payer(payer)
         channel = Channel(owner, key)
-        is_kept = False
+        kept: list[Channel] = []
         try:
             await self._fill(channel)
+            indebted = await self._read_indebted(owner, but=key) if is_new else []
             has_money = owner.balance_usd6 + channel.locked_usd6 > 0
             is_empty_account = channel.is_account and not has_money
-            is_kept = channel.limit_usd6 > 0 and not is_empty_account
-            if is_kept and channel.spent_usd6 < channel.collected_usd6:
+            can_pay = channel.limit_usd6 > 0 and not is_empty_account
+            if can_pay and channel.spent_usd6 < channel.collected_usd6:
                 # The database was created after the channel, for example because the old one
                 # was lost. The collected amount must have been spent.
                 await self.store.record_collected(payer, key, channel.collected_usd6)
                 channel.spent_usd6 = channel.collected_usd6
+            owes = channel.spent_usd6 > channel.collected_usd6
+            kept = [*indebted, channel] if can_pay or owes else indebted
         finally:
-            if is_kept:
-                channel.forget_used()
-                owner.channels.append(channel)
-                self._channels[payer, key] = channel
-            elif is_new and not owner.channels:
+            for known in kept:
+                known.forget_used()
+                owner.channels.append(known)
+                self._channels[payer, known.key] = known
+            if is_new and not owner.channels:
                 self._payers.pop(payer, None)
         return channel
+
+    async def _read_indebted(self, payer: Payer, *, but: Address) -> list[Channel]:
+        """Read the payer's other channels that owe money. A revoked key never returns by itself,
+        so without this a restart would renew the payer's credit."""
+        keys = await self.store.indebted_keys(payer.address)
+        channels = [Channel(payer, key) for key in keys if key != but]
+        for channel in channels:
+            await self._fill(channel)
+        return [channel for channel in channels if channel.spent_usd6 > channel.collected_usd6]
 
     def _new_payer(self, payer: Address) -> Payer:
         return Payer(
@@ -169,6 +181,7 @@ class Accounts:
             credit_usd6=self.credit_usd6,
             lock_above_usd6=self.lock_above_usd6,
             used_at=time.monotonic(),
+            gateway=self.gateway,
         )
 
     async def _read(self, channel: Channel) -> None:

@@ -22,13 +22,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final
 
 from rackstream.chain import views
 from rackstream.domain.payments.vouchers import MAX_USD6, Voucher
 from rackstream.errors import BadApiKey, Busy, PaymentRefused
-from rackstream.formatting import exact_dollars, utc
+from rackstream.formatting import SECONDS_A_DAY, exact_dollars, utc
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import LOCK_STEP_SECONDS, LockNeeded, VoucherTooLow
 from rackstream.types import Address, Signature
@@ -81,6 +82,8 @@ class Payer:
     channels: list[Channel] = field(default_factory=list)
     # The time of its last request, on the monotonic clock.
     used_at: float = 0.0
+    # This gateway's account, for error messages.
+    gateway: Address | None = None
 
     @property
     def is_settled(self) -> bool:
@@ -218,6 +221,11 @@ class Channel:
     def owed_usd6(self, now: int) -> int:
         """Return the amount that was spent and is neither collected nor locked."""
         return max(0, self.spent_usd6 - self.collected_usd6 - self._counted_lock_usd6(now))
+
+    def stranded_usd6(self, now: int) -> int:
+        """Return the debt that cannot be collected, because the key is revoked or expired."""
+        has_ended = self.is_invalid or (not self.is_account and self.expires_at <= now)
+        return self.owed_usd6(now) if has_ended else 0
 
     def is_at_risk(self, now: int) -> bool:
         """Whether the channel's charges may become uncollectable within EXPIRY_MARGIN_SECONDS. That
@@ -357,8 +365,10 @@ class Channel:
         )
 
     def waits_for_collection(self, max_usd6: int, now: int) -> bool:
-        """Whether the request would fit the credit limit if the payer's debts were collected."""
-        owed = sum(channel.owed_usd6(now) for channel in self.payer.channels)
+        """Whether the request would fit the credit limit once the gateway collects what it can."""
+        owed = sum(
+            channel.owed_usd6(now) - channel.stranded_usd6(now) for channel in self.payer.channels
+        )
         payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
         with_more_credit = replace(self, payer=payer)
         return max_usd6 <= with_more_credit.room_usd6(now)
@@ -380,10 +390,29 @@ class Channel:
             return f"{exact_dollars(leaving)} of the balance is being withdrawn: cancel that"
         if max_usd6 > payer.credit_usd6:
             return f"the gateway's credit is {exact_dollars(payer.credit_usd6)}: ask its operator"
+        stranded_usd6 = sum(channel.stranded_usd6(now) for channel in payer.channels)
+        if stranded_usd6 and max_usd6 > payer.credit_usd6 - stranded_usd6:
+            return _describe_stranded(payer, stranded_usd6, now)
         return (
             f"only {exact_dollars(max(self.room_usd6(now), 0))} is free beside the payer's other"
             " requests, locks and uncollected charges: try again later"
         )
+
+
+def _describe_stranded(payer: Payer, total_usd6: int, now: int) -> str:
+    """Name the debt of revoked and expired keys, and say how to pay its largest part. A limit equal
+    to a key's spending lets the gateway collect, and leaves a thief nothing to spend."""
+    largest = max(payer.channels, key=lambda channel: channel.stranded_usd6(now))
+    limit = exact_dollars(largest.spent_usd6).removeprefix("$").replace(",", "")
+    until = datetime.fromtimestamp(now + 2 * SECONDS_A_DAY, UTC).date()
+    return (
+        f"the payer's revoked or expired keys still owe {exact_dollars(total_usd6)}, which counts"
+        f" against its credit of {exact_dollars(payer.credit_usd6)}. To pay"
+        f" {exact_dollars(largest.stranded_usd6(now))} of that, authorise its key for exactly what"
+        f" it has spent: `rackstream payment session {largest.key} --gateway"
+        f" {payer.gateway or 'ADDRESS'} --limit {limit} --until {until}`. The key can then buy"
+        " nothing more. Try again five minutes later"
+    )
 
 
 class Hold:
