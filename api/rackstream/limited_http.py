@@ -101,7 +101,7 @@ def _as_httpx_errors() -> Iterator[None]:
     except BodyTooLarge as error:
         raise ResponseTooLarge(str(error.strerror)) from error
     except BodyDamaged as error:
-        raise httpx.DecodingError("the compressed response is damaged") from error
+        raise httpx.DecodingError(str(error)) from error
 
 
 def _with_shared_tls(options: dict[str, Any]) -> dict[str, Any]:

@@ -6,6 +6,7 @@ import asyncio
 import gzip
 import threading
 import tracemalloc
+import zlib
 from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -96,8 +97,23 @@ async def test_read__damaged_compression__fails(read, path):
         await read(path)
 
 
-async def test_read__encoding_that_was_not_requested__is_not_decompressed(read):
-    assert await read("/over.zst") == zstandard.compress(FULL * 2)
+async def test_read__encoding_that_was_not_requested__is_refused(read):
+    with pytest.raises((httpx.DecodingError, BodyDamaged), match="unsupported encoding 'zstd'"):
+        await read("/over.zst")
+
+
+@pytest.mark.parametrize("size", [1, 7, 1_000])
+def test_decode__unusual_compression_in_any_parts__gives_the_whole_content(size):
+    for encoding, body in [
+        ("gzip", gzip.compress(b"one ") + gzip.compress(b"two") + bytes(3)),
+        ("GZIP, identity", gzip.compress(b"one two")),
+        ("deflate", zlib.compress(b"one two")),
+        ("deflate", zlib.compress(b"one two", wbits=-15)),
+    ]:
+        decoder = BodyDecoder(LIMIT, encoding)
+        parts = [decoder.decode(body[start : start + size]) for start in range(0, len(body), size)]
+        decoder.finish()
+        assert b"".join(parts) == b"one two"
 
 
 def test_decode__highly_compressed_part__needs_little_memory():
