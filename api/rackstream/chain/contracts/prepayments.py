@@ -13,11 +13,17 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.formatting import counted
 from rackstream.types import Epoch
 
 BATCH: Final = 50
 """The number of prepayments that one transaction releases."""
+
+BLOCKED_WARNING: Final = (
+    "Warning: the stablecoin's issuer has blocked the contract that holds prepayments. Prepaid"
+    " revenue stays there until the block is lifted."
+)
 
 _PAGE: Final = 200
 
@@ -51,6 +57,18 @@ async def read_prepaid(platform: Platform, cluster_id: int, block: Block | None 
     _, last_epoch = await platform.registry.epoch_range(cluster_id, block=at)
     now = block.time if block else await platform.now()
     return Prepaid(prepayments, now, epoch_end(Epoch(last_epoch)) if last_epoch else None)
+
+
+async def is_blocked(platform: Platform, prepaid: Prepaid, block: At = "latest") -> bool:
+    """Whether releases are due, but would fail because the stablecoin blacklists the contract."""
+    if not prepaid.due:
+        return False
+    address = platform.get(Prepayments).address
+    try:
+        return await platform.stablecoin.is_blacklisted(address, block=block)
+    except (ContractReverted, UndecodableAnswer):
+        # Not every stablecoin has a blacklist.
+        return False
 
 
 def release_steps(platform: Platform, cluster_id: int, due: Sequence[Prepayment]) -> list[Step]:

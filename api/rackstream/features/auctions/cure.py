@@ -8,11 +8,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from rackstream.chain.contracts.prepayments import BLOCKED_WARNING
 from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.platform import Platform
 from rackstream.features.auctions.messages import describe_waiting
 from rackstream.features.auctions.plans import ending
-from rackstream.features.auctions.reader import AuctionReader, Stage
+from rackstream.features.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.features.auctions.waiting import Waiting, cure_usd6
 from rackstream.features.loans.plans.lending import repay
 from rackstream.features.loans.reader.loans import read_loans
@@ -44,58 +45,70 @@ async def cure(
     defaulted = {number: loan for number, loan in enumerate(loans, start=1) if loan.is_in_default}
     rank = rank or min(defaulted, default=None)
     is_forced = bool(sale and sale.lot and sale.lot.facility)
-    unmoved = ""
+    waiting = Waiting(now=block.time)
     if any(loan.late_days for loan in loans):
         waiting = await reader.waiting.read(block, cluster_id)
-        unmoved = describe_waiting(waiting.money)
-        if waiting.steps:
-            rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank and rank in defaulted else 0
-            plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
-            return replace(plan, later=()) if rest_usd6 and not pays_rest else plan
+    if waiting.steps:
+        rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank and rank in defaulted else 0
+        plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
+        return replace(plan, later=()) if rest_usd6 and not pays_rest else plan
     if rank is None or rank not in defaulted:
-        step = None
-        if sale and sale.stage(block.time) is Stage.CURED:
-            step = ending(sale, block.time)
-        return Plan.of(
-            step, note=f"Loan {rank} is not in default." if rank else "No loan is in default."
-        )
+        return _without_default(sale, rank, block.time)
     usd6 = cure_usd6(defaulted[rank], block.time)
     is_sold = bool(sale and sale.is_sold)
-    if is_sold and not pays_rest:
-        return Plan(note=_SOLD)
     if not pays_rest:
-        return Plan(
-            note=f"Loan {rank} is still in default. {dollars(usd6)} would end that for a day. To"
-            f" pay it from your own account, add {switch('pay_rest')}. You do not get it back."
-        )
-    ends_auction = is_forced and len(defaulted) == 1
-    warning = (
-        f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
-        " default again after a day."
-    )
-    terms = [warning]
-    if is_sold:
-        terms.append(f"Warning: {_SOLD}")
-    if unmoved:
-        terms.append(f"Caution: {unmoved} It cannot be moved yet.")
-    ended = "the default and the auction" if ends_auction else "this default"
-    facts = [("It ends", ended)]
+        return Plan(note=_SOLD if is_sold else _still_in_default(rank, usd6))
     plan = await repay(platform, payer, cluster_id, rank, usd6)
-    if sale and ends_auction:
-        expiry = sale.auction.step("expire", text="End the auction.")
-        if is_batch:
-            plan = replace(plan, steps=[*plan.steps, expiry])
-        else:
-            plan = replace(plan, later=[expiry.text])
+    ended = "this default"
+    if sale and is_forced and len(defaulted) == 1:
+        plan = _ending_auction(plan, sale, is_batch=is_batch)
+        ended = "the default and the auction"
     return replace(
         plan,
-        terms=terms,
-        summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, facts),
+        terms=_payment_terms(usd6, waiting, is_sold=is_sold),
+        summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, [("It ends", ended)]),
     )
+
+
+def _without_default(sale: Sale | None, rank: int | None, now: int) -> Plan:
+    """Plan to end an auction whose default is already cured, if there is one."""
+    step = ending(sale, now) if sale and sale.stage(now) is Stage.CURED else None
+    note = f"Loan {rank} is not in default." if rank else "No loan is in default."
+    return Plan.of(step, note=note)
+
+
+def _still_in_default(rank: int, usd6: int) -> str:
+    return (
+        f"Loan {rank} is still in default. {dollars(usd6)} would end that for a day. To pay it from"
+        f" your own account, add {switch('pay_rest')}. You do not get it back."
+    )
+
+
+def _ending_auction(payment: Plan, sale: Sale, *, is_batch: bool) -> Plan:
+    expiry = sale.auction.step("expire", text="End the auction.")
+    if is_batch:
+        return replace(payment, steps=[*payment.steps, expiry])
+    return replace(payment, later=[expiry.text])
+
+
+def _payment_terms(usd6: int, waiting: Waiting, *, is_sold: bool) -> list[str]:
+    terms = [
+        f"Warning: You do not get the {dollars(usd6)} back. Without new income, the loan is in"
+        " default again after a day."
+    ]
+    if is_sold:
+        terms.append(f"Warning: {_SOLD}")
+    if unmoved := describe_waiting(waiting.money):
+        terms.append(f"Caution: {unmoved} It cannot be moved yet.")
+    if waiting.is_prepaid_blocked:
+        terms.append(BLOCKED_WARNING)
+    return terms
 
 
 def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: bool) -> Plan:
     terms = [describe_waiting(waiting.money)]
+    if waiting.is_prepaid_blocked:
+        terms.append(BLOCKED_WARNING)
     if waiting.forfeits_refunds:
         terms.append("Caution: overdue hours of leases count as delivered, without any refund.")
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []

@@ -14,11 +14,12 @@ from math import ceil
 from typing import Final
 
 from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
-from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.chain.contracts.prepayments import is_blocked, read_prepaid, release_steps
 from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, WaterfallState
+from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.income.plans.waterfall import distribution_step
@@ -79,13 +80,15 @@ class WaitingMoney:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Waiting:
     """A cluster's waiting money at the Unix time `now`. The `steps` distribute `moved_usd6` of it.
-    `forfeits_refunds` is set if they settle leases without a statement of their downtime."""
+    `forfeits_refunds` is set if they settle leases without a statement of their downtime.
+    If `is_prepaid_blocked`, prepaid revenue cannot be released, and is not counted."""
 
     money: WaitingMoney = field(default_factory=WaitingMoney)
     now: int
     steps: Sequence[Step] = ()
     moved_usd6: int = 0
     forfeits_refunds: bool = False
+    is_prepaid_blocked: bool = False
 
     def cures_usd6(self, loans: Sequence[LoanReading]) -> list[int]:
         """Estimate what curing each loan would still cost after the steps."""
@@ -142,6 +145,9 @@ class WaitingReader:
             read_prepaid(platform, cluster_id, block),
             self._rent(block, cluster_id),
         )
+        is_prepaid_blocked = await is_blocked(platform, prepaid, block.number)
+        if is_prepaid_blocked:
+            prepaid = Prepaid()
         money = WaitingMoney(
             rent_usd6=rent.movable_usd6,
             recent_rent_usd6=rent.recent_usd6,
@@ -165,6 +171,7 @@ class WaitingReader:
             steps=steps,
             moved_usd6=state.undistributed if is_paused else money.movable_usd6,
             forfeits_refunds=bool(rent.settlements) and not is_paused,
+            is_prepaid_blocked=is_prepaid_blocked,
         )
 
     async def _rent(self, block: Block, cluster_id: ClusterId) -> _Rent:

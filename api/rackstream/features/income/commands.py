@@ -5,14 +5,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from rackstream.errors import Conflict, InvalidInput
+from rackstream.errors import InvalidInput
 from rackstream.features.clusters.commands import cluster
-from rackstream.formatting import SECONDS_A_DAY, counted, price
+from rackstream.formatting import SECONDS_A_DAY, price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
@@ -32,15 +31,11 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from rackstream.chain.plan import Plan
-    from rackstream.features.income.statements.comparison import Comparison
-    from rackstream.features.income.statements.lines import Summary
     from rackstream.kit.cli.run import Run
     from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 HOURS_SHOWN: Final = 12
-_CHANGES_SHOWN: Final = 20
 
 income = Noun(
     "income",
@@ -238,19 +233,11 @@ async def import_statement(
 
     With --sales, name all files that have requests of the same days.
     """
-    from rackstream.chain.signer import use_up_nonces
-    from rackstream.features.income.plans.imports import (
-        doubtful_nonces,
-        plan_import,
-        require_importer,
-    )
+    from rackstream.features.income.importing import Import
     from rackstream.features.income.statement_file import read_statement
     from rackstream.features.income.statements.choices import Choices, Condition
-    from rackstream.features.income.statements.comparison import read_payments
-    from rackstream.features.income.statements.paid_days import find_due
     from rackstream.features.income.statements.sales import read_sales
 
-    platform = run.platform
     today = await run.platform.now() // SECONDS_A_DAY
     verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
     choices = Choices(
@@ -269,88 +256,16 @@ async def import_statement(
     else:
         lines, summary = read_statement(paths[0], today, layout, machines, choices)
 
-    async def compared() -> Comparison:
-        payments = await read_payments(platform, cluster_id, lines)
-        return find_due(
-            lines, summary, payments, top_up=top_up, new=new, is_separate_income=separate_income
-        )
-
-    async def require_unpaid() -> None:
-        if (await compared()).due != found.due:
-            raise Conflict("another account has just paid some of these lines: run this again")
-
-    nonce = await platform.client.nonce_of(run.address)
-    found = await compared()
-    _show_statement(run, len(lines), summary, found)
-    if found.due and not other_account:
-        await require_importer(platform, run.address, cluster_id)
-    usd6 = sum(found.due.values())
-    if usd6 and expect is not None and usd6 != expect:
-        raise Conflict(
-            f"the sum to pay is {price(usd6)}, not {price(expect)}: nothing was sent",
-            value=usd6,
-            limit=expect,
-        )
-    plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
-    if doubts := len(summary.warnings) + len(found.warnings) + bool(found.changed):
-        plan = _with_term(plan, f"Warning: read the warnings about this file above ({doubts:,}).")
-    signs_here = found.due and run.mode.sender is None
-    if signs_here and (nonces := await doubtful_nonces(platform, run.address, nonce)):
-        term = (
-            f"Up to {len(nonces)} empty transactions come first, in case an import was interrupted."
-            " Payments that you signed then may still be mined, and are not repeated."
-        )
-        await run.planned(_with_term(plan, term))
-        await use_up_nonces(platform.client, run.signer, nonces)
-        await run.wait_for_pending()
-        accepted = found.due
-        nonce = await platform.client.nonce_of(run.address)
-        found = await compared()
-        run.asks = run.asks and not found.due.items() <= accepted.items()
-        plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
-    if await run.send(plan, recheck=require_unpaid):
-        usd6 = sum(found.due.values())
-        run.say(f"{price(usd6)} paid to cluster {cluster_id}", amountUsd6=usd6)
-
-
-def _with_term(plan: Plan, term: str) -> Plan:
-    return replace(plan, terms=[*plan.terms, term])
-
-
-def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
-    """Print how the statement was read, and which amounts are skipped, already paid or due."""
-    from rackstream.features.income.statements.doubts import abridged
-
-    notes = list(summary)
-    notes += [f"{own} was paid as {other!r}." for own, other in found.renamed.items()]
-    notes += [f"warning: {text}" for text in found.warnings]
-    for text in notes:
-        run.warn(text)
-    if found.changed:
-        run.warn("warning: " + "\n  ".join(abridged(found.changed, _CHANGES_SHOWN)))
-    left_out = summary.left_out + found.left_out
-    due = sum(found.due.values())
-    held = summary.total_usd6 - sum(left_out.values()) - found.paid_usd6 - due
-    parts = {
-        "in the file": summary.total_usd6,
-        **{f"left out: {reason}": usd6 for reason, usd6 in left_out.items()},
-        "paid before": found.paid_usd6,
-        **({"not paid, because the lines have changed": held} if held else {}),
-        "to pay": due,
-    }
-    for name, usd6 in parts.items():
-        run.warn(f"{price(usd6):>16}  {name}")
-    if found.other_lines_usd6:
-        run.warn(
-            f"Lines that are not in this file have already paid {price(found.other_lines_usd6)} for"
-            " the same days. Check that this is different money."
-        )
-    run.report(otherLinesUsd6=found.other_lines_usd6)
-    run.report(format=summary.format, columns=summary.columns, inFileUsd6=summary.total_usd6)
-    reasons = [{"reason": reason, "amountUsd6": usd6} for reason, usd6 in left_out.items()]
-    run.report(leftOut=reasons, paidBeforeUsd6=found.paid_usd6, changedUsd6=held, toPayUsd6=due)
-    counts = f"{len(found.due):,} new, {found.paid:,} paid before, {len(found.changed):,} changed"
-    run.say(f"{counted(count, 'line')}: {counts}", changed=found.changed, notes=notes)
+    statement = Import(
+        run=run,
+        cluster_id=cluster_id,
+        lines=lines,
+        summary=summary,
+        top_up=top_up,
+        new=new,
+        is_separate_income=separate_income,
+    )
+    await statement.pay(expected_usd6=expect, allows_any_account=other_account)
 
 
 @income.sends("distribute", signer="anybody")

@@ -1,14 +1,23 @@
-"""Finds earlier payments by their reference, so that `pay` and `prepay` never repeat one."""
+"""Reads a cluster's past payments, so that `pay`, `prepay` and `import` never repeat one."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Final
 
-from rackstream.chain.contracts import totals
-from rackstream.chain.contracts.prepayments import read_prepaid
+from rackstream.chain.contracts import DecodedEvent, totals
+from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.platform import Platform
-from rackstream.domain.revenue.outside_income import payment_id
+from rackstream.domain.revenue.outside_income import is_sales_line, line_id, payment_id, unpack_line
+from rackstream.errors import EventsUnavailable
+from rackstream.features.income.repeats import PastWires, Wire
+from rackstream.features.income.statements.lines import Line, Paid
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address
+
+_MAX_UNDATED: Final = 100
+"""Only this many payments without days are compared, because dating each can take a request."""
 
 
 async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Counter[Address]:
@@ -23,3 +32,84 @@ async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Co
         if payment_id(prepayment.ref) == key:
             paid[prepayment.payer] += prepayment.amount_usd6
     return paid
+
+
+async def repeat_warnings(platform: Platform, cluster_id: int, new: Wire) -> list[str]:
+    """Warn if a new payment has the amount and day of an earlier one."""
+    try:
+        payments = await _read(platform, cluster_id, amounts={new.usd6})
+    except (totals.MissingEvents, EventsUnavailable):
+        return ["Caution: the node lacks past events, so this was not checked for a repeat."]
+    past = PastWires(wire for paid in payments.values() for wire in paid.wires)
+    if earlier := past.repeated_by(new):
+        return [
+            f"Warning: this money may be paid twice: {earlier.describe()}. Sign only if this is"
+            " another payment."
+        ]
+    return []
+
+
+async def read_payments(
+    platform: Platform, cluster_id: int, lines: Sequence[Line]
+) -> dict[bytes, Paid]:
+    """Read all past payments to a cluster, summed by the hash of their reference (`line_id`).
+    A prepayment counts in full, and its releases do not. Raises MissingEvents."""
+    await platform.cluster(cluster_id)
+    aliases = {
+        line_id(alias) for line in lines for alias in line.aliases if alias != line.reference
+    }
+    return await _read(
+        platform,
+        cluster_id,
+        amounts={line.usd6 for line in lines},
+        aliases=aliases,
+        listed=aliases | {line.id for line in lines},
+    )
+
+
+async def _read(
+    platform: Platform,
+    cluster_id: int,
+    *,
+    amounts: Collection[int],
+    aliases: Collection[bytes] = (),
+    listed: Collection[bytes] = (),
+) -> dict[bytes, Paid]:
+    """Only payments of these `amounts` get `wires`, and only the `aliases` get `on_day`."""
+    payments: dict[bytes, Paid] = {}
+    undated = []
+    releaser = platform.find(Prepayments)
+    for event in reversed(await totals.income(platform, cluster_id).events()):
+        if releaser and event.fields["payer"] == releaser.address:
+            continue
+        key = payment_id(event.fields["ref"])
+        usd6 = event.fields["amountUsd6"]
+        paid = payments.setdefault(key, Paid())
+        paid.top_ups_usd6 = paid.usd6
+        paid.usd6 += usd6
+        if stated := unpack_line(event.fields["ref"]):
+            _, paid.days = stated
+            paid.periods.add(paid.days)
+            if usd6 in amounts and not is_sales_line(key):
+                paid.wires.append(Wire.for_days(usd6, paid.days))
+        elif usd6 in amounts:
+            undated.append((paid, event))
+        if key in aliases and paid.on_day is None:
+            paid.on_day = await _time_of(platform, event) // SECONDS_A_DAY
+    for paid, event in undated[:_MAX_UNDATED]:
+        paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], await _time_of(platform, event)))
+    for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
+        key = payment_id(prepayment.ref)
+        paid = payments.setdefault(key, Paid())
+        paid.usd6 += prepayment.amount_usd6
+        paid.is_prepayment = True
+        paid.wires.append(Wire.of_prepayment(prepayment))
+        paid.on_day = paid.on_day or prepayment.deposited_at // SECONDS_A_DAY
+        # A statement seldom has a prepayment's exact days. They serve only to find overlaps.
+        if key not in listed:
+            paid.days = paid.days or prepayment.days
+    return payments
+
+
+async def _time_of(platform: Platform, event: DecodedEvent) -> int:
+    return event.log.time or (await platform.client.block(event.log.block_number)).time

@@ -14,7 +14,8 @@ from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6, Prepaid, P
 from rackstream.domain.signing.codec import reference_of
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import Conflict, ContractReverted, InvalidInput
-from rackstream.features.income.references import paid_with
+from rackstream.features.income.references import paid_with, repeat_warnings
+from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.shares.refund_risks import RefundRisks
 from rackstream.formatting import SECONDS_A_DAY, cents, counted, dollars, price, utc
@@ -109,9 +110,11 @@ async def plan_deposit(platform: Platform, cluster_id: int, new: Prepayment) -> 
         reference,
         text=f"Prepay {price(new.amount_usd6)} to cluster {cluster_id}.",
     )
+    terms = list(_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch))))
+    terms += await repeat_warnings(platform, cluster_id, Wire.of_prepayment(new))
     return Plan.of(
         deposit,
-        terms=list(_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch)))),
+        terms=terms,
         done_before=done_before,
         summary=_summary(cluster_id, new),
         invests_in=[cluster_id],

@@ -144,3 +144,19 @@ def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(
 
     assert system.waterfall.state(1).received == 17_000 * USD
     assert "Late loan" not in terminal.ok("cluster view 1")
+
+
+@pytest.mark.parametrize("line", ["income distribute 1", "auction cure 1"])
+def test_distribution__prepayments_blacklisted__moves_the_other_money(
+    terminal, wait_with, life, customer, deployer, line
+):
+    system = life.system
+    wait_with(prepaid=2_000)
+    terminal.ok("income pay 1 --dollars 60", customer)
+    system.stablecoin.blacklist(system.prepayments, sender=deployer)
+
+    terms = terminal.json(line, customer)["terms"]
+
+    assert any("has blocked the contract" in term for term in terms)
+    state = system.waterfall.state(1)
+    assert (state.received, state.undistributed) == (60 * USD, 0)

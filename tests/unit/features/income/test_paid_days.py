@@ -48,3 +48,23 @@ def test_find_due__sales_during_a_prepayment__are_due_with_a_warning(days, is_se
 
     assert found.due == {LLAMA: 100}
     assert any("prepayment" in warning for warning in found.warnings) == warns
+
+
+@pytest.mark.parametrize(("all_servers_usd6", "warns"), [(330, True), (100, False)])
+def test_find_due__one_import_for_each_server__advises_one_command(all_servers_usd6, warns):
+    summary = Summary("", unfiltered_sales={LLAMA.id: all_servers_usd6})
+
+    found = find_due([LLAMA], summary, {LLAMA.id: Paid(100, DAY, periods={DAY})})
+
+    assert any("in one command" in warning for warning in found.warnings) == warns
+
+
+@pytest.mark.parametrize(
+    ("days", "warns"), [(range(110, 111), True), (range(110, 140), False), (range(99, 100), False)]
+)
+def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(days, warns):
+    invoice = Line("INV-1", days, 100)
+
+    found = find_due([invoice], Summary(""), {LLAMA.id: Paid(100, DAY, periods={DAY})})
+
+    assert (found.due, bool(found.warnings)) == ({invoice: 100}, warns)

@@ -12,6 +12,8 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.chain import roles
+from rackstream.chain.batches import read_together
+from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.signer import MAX_PENDING
@@ -19,10 +21,11 @@ from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
 from rackstream.domain.signing.codec import reference_of, to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import Conflict
+from rackstream.errors import Conflict, EventsUnavailable
 from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
 from rackstream.features.income.plans.waterfall import note_warnings, with_note
+from rackstream.features.income.references import read_payments
 from rackstream.features.income.statements.lines import Line, describe_days
 from rackstream.features.platform.reader import members_of
 from rackstream.formatting import CENT, counted, price
@@ -99,6 +102,7 @@ async def plan_import(
         )
     terms += await _size_warnings(platform, cluster_id, due)
     terms += await _advance_warnings(platform, cluster_id, due)
+    terms += await _other_cluster_warnings(platform, sender, cluster_id, list(due))
     if any(line.note for line in due):
         terms += _SALES_TERMS
         terms += await note_warnings(platform, sender, cluster_id)
@@ -148,6 +152,29 @@ async def _advance_warnings(platform: Platform, cluster_id: int, due: dict[Line,
         )
         for line in sorted(ahead, key=lambda line: -due[line])[:_LARGEST_LINES]
     ]
+
+
+async def _other_cluster_warnings(
+    platform: Platform, sender: Address, cluster_id: int, lines: list[Line]
+) -> list[str]:
+    """Warn of lines that were paid to another cluster which the sender operates."""
+    others = [n for n in range(1, await platform.registry.cluster_count() + 1) if n != cluster_id]
+    reads = [(platform.authority, "hasRole", roles.over(roles.OPERATOR, n), sender) for n in others]
+    answers = await read_together(platform.client, reads, "latest")
+    operated = [other for other, (is_held, _) in zip(others, answers, strict=True) if is_held]
+    warnings = []
+    for other in operated:
+        # A warning must not stop an import whose own cluster can be read.
+        with suppress(MissingEvents, EventsUnavailable):
+            payments = await read_payments(platform, other, [])
+            paid = {(key, payment.usd6) for key, payment in payments.items()}
+            if same := [line for line in lines if (line.id, line.usd6) in paid]:
+                warnings.append(
+                    f"Warning: cluster {other} was already paid {len(same):,} of these lines"
+                    f" ({price(sum(line.usd6 for line in same))}). If the file covers several"
+                    " clusters, select this cluster's rows with --where."
+                )
+    return warnings
 
 
 def _reference_of(line: Line) -> str:

@@ -6,7 +6,13 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.contracts import CapitalProceeds, totals
-from rackstream.chain.contracts.prepayments import BATCH, read_prepaid, release_steps
+from rackstream.chain.contracts.prepayments import (
+    BATCH,
+    BLOCKED_WARNING,
+    is_blocked,
+    read_prepaid,
+    release_steps,
+)
 from rackstream.chain.plan import Plan, Step, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind, ProceedsKind
@@ -17,7 +23,8 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.features.income.advance_payments import is_far_ahead, suggest_prepaying
 from rackstream.features.income.one_offs import one_off_terms
 from rackstream.features.income.reader import daily_cost, holders_part
-from rackstream.features.income.references import paid_with
+from rackstream.features.income.references import paid_with, repeat_warnings
+from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.income.statements.lines import describe_days
 from rackstream.formatting import UNIT, cents, price
@@ -88,6 +95,9 @@ async def payment_terms(
     is_one_off: bool,
 ) -> list[str]:
     terms = await one_off_terms(platform, cluster_id, usd6, days=days, is_marked=is_one_off)
+    if note is None:
+        wire = Wire.for_days(usd6, days) if days else Wire.sent_at(usd6, await platform.now())
+        terms += await repeat_warnings(platform, cluster_id, wire)
     if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
         terms.append(
             "The next distribution keeps only the running cost up to then, and passes the rest on."
@@ -151,10 +161,10 @@ def distribution_step(platform: Platform, cluster_id: int) -> Step:
 
 
 async def _releasable(platform: Platform, cluster_id: int) -> Prepaid:
-    """Read the prepayments; none during a pause, which stops releases but not distributions."""
+    """Read the prepayments; none if a pause or a blacklist stops releases."""
     prepaid = await read_prepaid(platform, cluster_id)
     is_paused = prepaid.due and prepaid.now < await platform.waterfall.inflow_paused_until()
-    return Prepaid() if is_paused else prepaid
+    return Prepaid() if is_paused or await is_blocked(platform, prepaid) else prepaid
 
 
 async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
@@ -163,11 +173,14 @@ async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
     for_holders = f"holders would get {price(await holders_part(platform, cluster_id))}"
     if due_usd6 := (await _releasable(platform, cluster_id)).due_usd6:
         for_holders += f", plus their part of {cents(due_usd6)} in prepaid revenue that is due"
-    return [
+    terms = [
         for_holders,
         f"After that, running cost of up to {price(await daily_cost(platform, cluster_id))} a day"
         " is paid only from new income",
     ]
+    if await is_blocked(platform, await read_prepaid(platform, cluster_id)):
+        terms.append(BLOCKED_WARNING)
+    return terms
 
 
 async def plan_cost_withdrawal(

@@ -13,15 +13,13 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from unicodedata import normalize
 
-from rackstream.chain.contracts import totals
-from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
-from rackstream.chain.platform import Platform
-from rackstream.domain.revenue.outside_income import line_id, payment_id, unpack_line
+from rackstream.domain.revenue.outside_income import line_id
 from rackstream.errors import Conflict
+from rackstream.features.income.repeats import PastWires, Wire
 from rackstream.features.income.statements.days import match_days
 from rackstream.features.income.statements.doubts import Doubts
 from rackstream.features.income.statements.lines import Line, Paid, dated, describe_days, stand_in
-from rackstream.formatting import SECONDS_A_DAY, price
+from rackstream.formatting import price
 
 
 @dataclass
@@ -51,47 +49,6 @@ class Comparison:
     unlisted: dict[bytes, Paid] = field(default_factory=dict)
     other_lines_usd6: int = 0
     left_out: Counter[str] = field(default_factory=Counter)
-
-
-async def read_payments(
-    platform: Platform, cluster_id: int, lines: Sequence[Line]
-) -> dict[bytes, Paid]:
-    """Read all past payments to a cluster, summed by the hash of their reference (`line_id`).
-    A prepayment counts in full, and its releases do not. Raises MissingEvents."""
-    await platform.cluster(cluster_id)
-    aliases = {
-        line_id(alias) for line in lines for alias in line.aliases if alias != line.reference
-    }
-    payments: dict[bytes, Paid] = {}
-    events = await totals.income(platform, cluster_id).events()
-    releaser = platform.find(Prepayments)
-    for event in reversed(events):
-        if releaser and event.fields["payer"] == releaser.address:
-            continue
-        key = payment_id(event.fields["ref"])
-        paid = payments.setdefault(key, Paid())
-        paid.top_ups_usd6 = paid.usd6
-        paid.usd6 += event.fields["amountUsd6"]
-        if stated := unpack_line(event.fields["ref"]):
-            _, paid.days = stated
-            paid.periods.add(paid.days)
-        if key in aliases and paid.on_day is None:
-            at = event.log.time
-            if not at:
-                block = await platform.client.block(event.log.block_number)
-                at = block.time
-            paid.on_day = at // SECONDS_A_DAY
-    listed = aliases | {line.id for line in lines}
-    for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
-        key = payment_id(prepayment.ref)
-        paid = payments.setdefault(key, Paid())
-        paid.usd6 += prepayment.amount_usd6
-        paid.is_prepayment = True
-        paid.on_day = paid.on_day or prepayment.deposited_at // SECONDS_A_DAY
-        # A statement seldom has a prepayment's exact days. They serve only to find overlaps.
-        if key not in listed:
-            paid.days = paid.days or prepayment.days
-    return payments
 
 
 def compare(
@@ -132,16 +89,28 @@ def compare(
                 f"{reference} has changed: {price(usd6)} was paid, and the file leaves it out"
                 f" ({reason}). Nothing can be taken back."
             )
-    listed = {*(line.id for line in lines), *map(line_id, taken)}
+    _compare_unlisted(lines, payments, result, new=new, vanished=match.vanished)
+    return result
+
+
+def _compare_unlisted(
+    lines: Sequence[Line],
+    payments: Mapping[bytes, Paid],
+    result: Comparison,
+    *,
+    new: Collection[str],
+    vanished: Mapping[int, Paid],
+) -> None:
+    """Add the payments that belong to no line to the result, and the doubts that they raise."""
+    listed = {*(line.id for line in lines), *map(line_id, result.renamed.values())}
     unlisted = {key: paid for key, paid in payments.items() if key not in listed}
     parts = {line_id(text) for line in lines for text in (*line.parts, line.whole) if text}
     result.unlisted = {key: paid for key, paid in unlisted.items() if key not in parts}
     unpaid = [line for line in result.due if line.reference not in new and line.id not in payments]
     if unlisted:
-        result.warnings = _find_doubts(unpaid, unlisted, match.vanished)
+        result.warnings = _find_doubts(unpaid, unlisted, vanished)
     other_days = {paid.days[-1] for paid in unlisted.values() if paid.days}
     result.shares_days = any(line.days[-1] in other_days for line in unpaid)
-    return result
 
 
 def _as_balance_transaction(
@@ -186,7 +155,8 @@ def _compare_line(
     else:
         remedy = " --top-up pays the difference." if paid < line.usd6 else ""
         if line.note:
-            remedy += " If other requests were paid, import all files of that day together."
+            remedy += " If other requests were paid, import all files of that day together,"
+            remedy += " and name all servers in that one command."
         elif may_be_new:
             remedy = f" If {reference!r} was another line, add --new {line.reference!r}."
         elif paid_days[-1] not in line.days:
@@ -235,51 +205,77 @@ def _find_doubts(
     unpaid: Sequence[Line], unlisted: Mapping[bytes, Paid], vanished: Mapping[int, Paid]
 ) -> list[str]:
     """Warn of lines that may repeat a payment which the file does not list. Raises Conflict."""
-    twins = set()
-    unnamed_twins = set()
-    unnamed_by_start = {}
-    for key, paid in unlisted.items():
-        if paid.days:
-            twins.add((paid.days[-1], paid.usd6))
-            if key == line_id(stand_in(paid.days[-1], paid.first_usd6, 1)):
-                unnamed_twins.add((paid.days[-1], paid.usd6))
-                unnamed_by_start[paid.days.start] = paid
+    earlier = _UnlistedPayments(unlisted, vanished)
     doubts = Doubts()
     for line in unpaid:
         if line.whole:
             continue
-        same = line.days[-1], line.usd6
-        twin = f"{price(line.usd6)} was paid for {describe_days(line.days[-1:])}"
-        twin += " under another reference"
-        if same in unnamed_twins or (same in twins and not line.has_reference):
-            raise Conflict(
-                f"{twin}. If the file's line is that payment, add --not-income"
-                f" {line.reference!r}; if not, add --new {line.reference!r}",
-                value=line.reference,
-            )
-        missing = vanished.get(line.days[-1])
+        earlier.require_distinct(line)
+        if found := earlier.doubt_about(line):
+            kind, doubt = found
+            remedy = f"To leave it out, add --not-income {line.reference!r}."
+            text = f"{line.reference} may be paid twice: {doubt}. {remedy}"
+            doubts.add(kind, text, line.reference)
+    return doubts.warnings()
+
+
+class _UnlistedPayments:
+    """The payments that belong to no line. A line's twin has the same last day and amount."""
+
+    def __init__(self, payments: Mapping[bytes, Paid], vanished: Mapping[int, Paid]) -> None:
+        self._payments = payments
+        self._vanished = vanished
+        self._wires = PastWires(wire for paid in payments.values() for wire in paid.wires)
+        self._twins = set()
+        self._unnamed_twins = set()
+        self._unnamed_by_start = {}
+        for key, paid in payments.items():
+            if paid.days and not paid.is_prepayment:
+                self._twins.add((paid.days[-1], paid.usd6))
+                if key == line_id(stand_in(paid.days[-1], paid.first_usd6, 1)):
+                    self._unnamed_twins.add((paid.days[-1], paid.usd6))
+                    self._unnamed_by_start[paid.days.start] = paid
+
+    def require_distinct(self, line: Line) -> None:
+        """Raise Conflict if no reference tells the line apart from a payment."""
+        twins = self._unnamed_twins if line.has_reference else self._twins
+        if (line.days[-1], line.usd6) in twins:
+            raise _twin_conflict(line, _describe_twin(line))
+        prepaid = self._wires.prepayment_of(Wire.for_days(line.usd6, line.days))
+        if prepaid and not line.has_reference:
+            raise _twin_conflict(line, prepaid.describe())
+
+    def doubt_about(self, line: Line) -> tuple[str, str] | None:
+        """Return the kind and the description of a reason why the line may be paid already."""
+        for text in line.other_ids:
+            if paid := self._payments.get(line_id(text)):
+                return "other id", f"its row names {text!r}, for which {price(paid.usd6)} was paid"
+        if (line.days[-1], line.usd6) in self._twins:
+            return "twin", _describe_twin(line)
+        wire = self._wires.repeated_by(Wire.for_days(line.usd6, line.days))
+        if wire and not line.note:
+            return "same wire", wire.describe()
+        missing = self._vanished.get(line.days[-1])
         if missing is None and len(line.days) > 1:
             # A row for the month so far grows in its period too.
-            missing = unnamed_by_start.get(line.days.start)
-        if named := next((text for text in line.other_ids if line_id(text) in unlisted), None):
-            kind = "other id"
-            doubt = (
-                f"its row names {named!r}, for which {price(_paid_as(named, unlisted))} was paid"
-            )
-        elif same in twins:
-            kind = "twin"
-            doubt = twin
-        elif missing and missing.days and (missing.usd6 < line.usd6 or not line.has_reference):
-            kind = "vanished"
-            doubt = (
-                f"{price(missing.usd6)} was paid for {describe_days(missing.days)}, for a row that"
-                " this file lacks"
-            )
-        else:
-            continue
-        remedy = f"To leave it out, add --not-income {line.reference!r}."
-        doubts.add(kind, f"{line.reference} may be paid twice: {doubt}. {remedy}", line.reference)
-    return doubts.warnings()
+            missing = self._unnamed_by_start.get(line.days.start)
+        if missing and missing.days and (missing.usd6 < line.usd6 or not line.has_reference):
+            payment = f"{price(missing.usd6)} was paid for {describe_days(missing.days)}"
+            return "vanished", f"{payment}, for a row that this file lacks"
+        return None
+
+
+def _describe_twin(line: Line) -> str:
+    day = describe_days(line.days[-1:])
+    return f"{price(line.usd6)} was paid for {day} under another reference"
+
+
+def _twin_conflict(line: Line, earlier: str) -> Conflict:
+    return Conflict(
+        f"{earlier}. If the file's line is that payment, add --not-income {line.reference!r}; if"
+        f" not, add --new {line.reference!r}",
+        value=line.reference,
+    )
 
 
 def _renamed(

@@ -153,22 +153,41 @@ def entries(
             _classify(entry, short, form, choices.verdicts)
             if is_debit and entry.reason == "negative rows":
                 entry.reason = "debits"
-            for index, own in conditions.items():
-                cell = plain_text(rows.fields[index])
-                entry.conditions += [condition for condition in own if condition.names(cell)]
-                if not passes(cell, own):
-                    entry.kind = Kind.OTHER
-                    entry.is_filtered = True
-                    entry.reason = f"--where on {shown(headings[index])}"
-        if entry.kind is Kind.UNKNOWN and form is not ANY_TABLE:
-            raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
-        if entry.kind in (Kind.INCOME, Kind.UNKNOWN):
-            _require_income(cells, row)
-            others = {name: plain_text(rows.fields[index]) for index, name in unknown.items()}
-            _check_unread(others, form is ANY_TABLE, "currency" in rows, choices.verdicts, row)
+            _filter(entry, rows, conditions, headings)
+        _require_understood(entry, rows, unknown=unknown, form=form, choices=choices)
         for key in ("amount", "paid", "open", "refunded", "disputed", "fee", "tax"):
             cells[key], _ = without_sign(cells[key])
         yield entry
+
+
+def _filter(
+    entry: Entry,
+    rows: Rows,
+    conditions: Mapping[int, Sequence[Condition]],
+    headings: Mapping[int, str],
+) -> None:
+    """Apply the conditions of --where to the current row."""
+    for index, own in conditions.items():
+        cell = plain_text(rows.fields[index])
+        entry.conditions += [condition for condition in own if condition.names(cell)]
+        if not passes(cell, own):
+            entry.kind = Kind.OTHER
+            entry.is_filtered = True
+            entry.reason = f"--where on {shown(headings[index])}"
+
+
+def _require_understood(
+    entry: Entry, rows: Rows, *, unknown: Mapping[int, str], form: Format, choices: Choices
+) -> None:
+    """Refuse the current row if it would be paid although its cells leave doubt."""
+    cells = entry.cells
+    row = entry.row
+    if entry.kind is Kind.UNKNOWN and form is not ANY_TABLE:
+        raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
+    if entry.kind in (Kind.INCOME, Kind.UNKNOWN):
+        _require_income(cells, row)
+        others = {name: plain_text(rows.fields[index]) for index, name in unknown.items()}
+        _check_unread(others, form is ANY_TABLE, "currency" in rows, choices.verdicts, row)
 
 
 def _headings(rows: Rows) -> dict[int, str]:

@@ -10,6 +10,7 @@ from typing import Final
 
 from rackstream.domain.revenue.outside_income import line_id, sales_line_id
 from rackstream.domain.revenue.sale_note import SaleNote
+from rackstream.features.income.repeats import Wire
 from rackstream.features.income.statements.doubts import Doubts
 from rackstream.tables.header import shown
 
@@ -76,6 +77,7 @@ class Paid:
         top_ups_usd6: The part of the total that followed the first payment.
         periods: The periods of all the payments, except prepayments.
         is_prepayment: Whether the total includes a prepayment.
+        wires: The single payments that could be repeated under another reference.
     """
 
     usd6: int = 0
@@ -84,6 +86,7 @@ class Paid:
     top_ups_usd6: int = 0
     periods: set[range] = field(default_factory=set)
     is_prepayment: bool = False
+    wires: list[Wire] = field(default_factory=list)
 
     @property
     def first_usd6(self) -> int:

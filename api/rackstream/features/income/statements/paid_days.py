@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 from rackstream.domain.revenue.outside_income import is_sales_line
 from rackstream.features.income.statements.comparison import Comparison, compare
@@ -25,6 +26,9 @@ from rackstream.features.income.statements.lines import (
     describe_days,
 )
 from rackstream.formatting import counted, price
+
+_INVOICE_DAYS: Final = 62
+"""An invoice for a month's sales is usually paid within this time."""
 
 
 def find_due(
@@ -54,6 +58,9 @@ def find_due(
     if sales and not is_separate_income:
         _limit_to_totals(found, _day_totals(lines, payments, sales), _by_day(payments.values()))
         _warn_of_prepaid_days(found)
+        _warn_of_split_imports(found, lines, payments, sales)
+    elif not is_separate_income:
+        _warn_of_invoiced_sales(found, payments)
     if found.shares_days and summary.overlap_warning:
         found.warnings.append(summary.overlap_warning)
     by_others = _by_day(found.unlisted.values())
@@ -100,6 +107,43 @@ def _warn_of_prepaid_days(found: Comparison) -> None:
             " lists that customer's requests, they would be paid twice: leave them out with"
             " --where."
         )
+
+
+def _warn_of_split_imports(
+    found: Comparison,
+    lines: Sequence[Line],
+    payments: Mapping[bytes, Paid],
+    sales: Mapping[bytes, int],
+) -> None:
+    """A line is known by day and model, so a second server's sales look like the first one's."""
+    unpaid_usd6 = sum(
+        max(sales[line.id] - payments[line.id].usd6 - found.due.get(line, 0), 0)
+        for line in lines
+        if line.id in payments and sales.get(line.id, 0) > line.usd6
+    )
+    # A daily import of a growing log has new lines, and needs no warning.
+    if unpaid_usd6 and all(line.id in payments for line in lines):
+        found.warnings.append(
+            f"These days and models were paid before, but {price(unpaid_usd6)} of their sales in"
+            " the file stay unpaid. Separate imports for each server do not add up. If the cluster"
+            " has several servers, give a --where for each in one command, and add --top-up."
+        )
+
+
+def _warn_of_invoiced_sales(found: Comparison, payments: Mapping[bytes, Paid]) -> None:
+    """A line without a period may be the invoice for sales that were paid on earlier days."""
+    sold = {paid.days.start for key, paid in payments.items() if paid.days and is_sales_line(key)}
+    invoice_days = {day + delay for day in sold for delay in range(_INVOICE_DAYS + 1)}
+    doubts = Doubts()
+    for line in found.due:
+        if len(line.days) == 1 and line.days.start in invoice_days:
+            doubts.add(
+                "invoice",
+                f"{line.reference} has no period, and follows days that were paid with --sales. If"
+                f" it is the invoice for those sales, add --not-income {line.reference!r}.",
+                line.reference,
+            )
+    found.warnings += doubts.warnings()
 
 
 def _by_day(payments: Iterable[Paid]) -> Counter[int]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -35,24 +35,13 @@ def with_refunds(
 ) -> list[Line]:
     """Deduct each refund from the line that it names. A reversed refund is added back."""
     taken = dict.fromkeys(lines, 0)
-    named = {line.reference: line for line in lines}
-    for entry in found:
-        line = named.get(spelled(entry.cells["reference"]))
-        if line and entry.kind is Kind.INCOME and entry.cells["source"]:
-            named.setdefault(entry.cells["source"], line)
-    changes = [entry for entry in found if entry.kind in (Kind.ADJUSTMENT, Kind.OUTGOING)]
+    named = _by_name(lines, found)
     payers = {line.description for line in lines}
-    seen = set()
-    for entry in sorted(changes, key=lambda entry: not entry.is_negative):
+    for entry in _distinct_changes(found, amounts):
         cells = entry.cells
         usd6 = amounts.get(entry.row, 0)
         is_out = entry.sign < 0
         line = named.get(spelled(cells["origin"] or cells["reference"]))
-        if (key := (cells["reference"], cells["date"], cells["kind"], usd6)) in seen and cells[
-            "reference"
-        ]:
-            continue
-        seen.add(key)
         if line is None and is_out and (line := _mentioned(entry, named)):
             summary.notes.append(f"Row {entry.row} names {line.reference}, and lowers it.")
         if line is not None:
@@ -73,6 +62,28 @@ def with_refunds(
         replace(line, usd6=line.usd6 - usd6, deducted_usd6=line.deducted_usd6 + usd6)
         for line, usd6 in taken.items()
     ]
+
+
+def _by_name(lines: Sequence[Line], found: Sequence[Entry]) -> dict[str, Line]:
+    """Index the lines by each id that a refund can name: their reference, and their source."""
+    named = {line.reference: line for line in lines}
+    for entry in found:
+        line = named.get(spelled(entry.cells["reference"]))
+        if line and entry.kind is Kind.INCOME and entry.cells["source"]:
+            named.setdefault(entry.cells["source"], line)
+    return named
+
+
+def _distinct_changes(found: Sequence[Entry], amounts: Mapping[int, int]) -> Iterator[Entry]:
+    """Yield the rows that may change a line, negative ones first. Skip rows listed twice."""
+    changes = [entry for entry in found if entry.kind in (Kind.ADJUSTMENT, Kind.OUTGOING)]
+    seen = set()
+    for entry in sorted(changes, key=lambda entry: not entry.is_negative):
+        cells = entry.cells
+        key = cells["reference"], cells["date"], cells["kind"], amounts.get(entry.row, 0)
+        if key not in seen or not cells["reference"]:
+            yield entry
+        seen.add(key)
 
 
 def _may_be_refund(entry: Entry, payers: Collection[str], is_bank_export: bool) -> bool:

@@ -1,0 +1,80 @@
+"""One wire meets `pay`, `prepay` and `import` in every order."""
+
+from itertools import product
+
+import pytest
+from ape import chain
+
+from rackstream.formatting import utc
+from tests.support.owners import days_later, life  # noqa: F401
+from tests.support.raising import DAY
+from tests.support.scenario import SHARE, USD, travel_to
+
+# ruff: noqa: F811
+
+PAIRS = list(product(["pay", "prepay", "import"], repeat=2))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def system(life, holder, operator):
+    life.attest(holder)
+    for _ in range(2):
+        life.live_cluster([holder], [1_000 * SHARE])
+    life.give_usd(operator, 10**6 * USD)
+    # No test may cross midnight.
+    travel_to((chain.pending_timestamp // DAY + 2) * DAY)
+    return life.system
+
+
+@pytest.fixture
+def wire(terminal, system, operator, tmp_path):
+    """Passes on today's wire of $9,000. Returns "paid", "warned", "skipped" or "stopped"."""
+
+    def wire(verb, reference="", cluster=1):
+        options = "--dollars 9000" + (f" --ref {reference}" if reference else "")
+        if verb == "prepay":
+            options += " --days 30"
+        if verb == "import":
+            row = {"date": utc(chain.pending_timestamp)[:10], "amount": "9000.00"}
+            row |= {"reference": reference} if reference else {}
+            options = tmp_path / "bank.csv"
+            options.write_text(f"{','.join(row)}\n{','.join(row.values())}\n")
+        before = system.stablecoin.balanceOf(operator)
+        result = terminal.run(f"income {verb} {cluster} {options}", operator)
+        if system.stablecoin.balanceOf(operator) == before:
+            assert not result.exit_code or "--new" in result.stderr or "--again" in result.stderr
+            return "stopped" if result.exit_code else "skipped"
+        warns = "may be paid twice" in result.stderr or "was already paid" in result.stderr
+        return "warned" if warns else "paid"
+
+    return wire
+
+
+@pytest.mark.parametrize(("first", "second"), PAIRS)
+def test_wire__with_references__is_skipped_or_warned_of_but_an_instalment_is_not(
+    wire, first, second
+):
+    assert wire(first, "INV-7") == "paid"
+    assert wire(second, "INV-7") == "skipped"
+    assert wire(second, "FT27001X") == "warned"
+    days_later(30)
+    assert wire(second, "INV-8") == "paid"
+
+
+@pytest.mark.parametrize(("first", "second"), PAIRS)
+def test_wire__without_a_reference__is_never_repeated_silently(wire, first, second):
+    stops = [("prepay", "import"), ("import", "import"), ("prepay", "prepay")]
+    assert wire(first, "INV-7") == "paid"
+    assert wire(second) == ("stopped" if (first, second) in stops else "warned")
+    days_later(30)
+    assert wire(second) == "paid"
+
+
+def test_import__booked_days_after_a_prepayment__only_warns(wire):
+    wire("prepay", "INV-7")
+    days_later(3)
+    assert wire("import") == "warned"
+
+
+def test_import__same_file_for_a_second_cluster__warns(wire):
+    assert [wire("import", "INV-7", cluster) for cluster in (1, 2)] == ["paid", "warned"]
