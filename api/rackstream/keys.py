@@ -51,6 +51,15 @@ WELL_KNOWN_ACCOUNTS: Final = (
 print them. Their private keys are public.
 """
 
+TEST_ACCOUNTS: Final = dict(enumerate(WELL_KNOWN_ACCOUNTS)) | {
+    60: "0xC0543b0b980D8c834CBdF023b2d2A75b5f9D1909",
+    61: "0x73B3074ac649A8dc31c2C90a124469456301a30F",
+    62: "0x265188114EB5d5536BC8654d8e9710FE72C28c4d",
+    63: "0x924Ba5Ce9f91ddED37b4ebf8c0dc82A40202fc0A",
+    64: "0x64492E25C30031EDAD55E57cEA599CDB1F06dad1",
+}
+"""The accounts that have an alias `TEST::n`. Those from 60 on are the parties of a local deal."""
+
 
 @dataclass(frozen=True, slots=True)
 class RemoteKey:
@@ -93,7 +102,9 @@ def open_key(
         KeyRefused: Both or neither of `key` and `keystore` are given, or the keystore is
             unreadable. Hexadecimal keys and public test keys are refused except on a local chain.
     """
-    if (key is None) == (keystore is None):
+    if key is None and keystore is None:
+        raise KeyRefused("no key is set: set either a key (local chain only) or a keystore")
+    if key is not None and keystore is not None:
         raise KeyRefused("set either a key (local chain only) or a keystore, not both")
     if key is not None:
         if chain_id != LOCAL_CHAIN_ID:
@@ -135,7 +146,7 @@ def _open_keystore(keystore: Path | None, password_file: Path | None) -> Signer:
 
 def refuse_well_known(address: Address, chain_id: int) -> None:
     """Raise KeyRefused for a test account, whose key is public, unless the chain is local."""
-    if chain_id != LOCAL_CHAIN_ID and address in WELL_KNOWN_ACCOUNTS:
+    if chain_id != LOCAL_CHAIN_ID and address in TEST_ACCOUNTS.values():
         raise KeyRefused(
             f"{address} is a well-known test account, whose key is public: refused on chain"
             f" {chain_id}",

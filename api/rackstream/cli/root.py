@@ -105,8 +105,7 @@ class _Program(click.Command):
         arguments = ctx.args
         file = Path("rackstream.toml")
         keywords: dict[str, bytes] = {}
-        uses_chain = arguments[:1] in (["deposit"], ["session"]) or arguments == ["balance"]
-        if self.name in ("statement", "audit") or (self.name == "client" and uses_chain):
+        if _uses_profile(str(self.name), arguments):
             from rackstream.cli.profile_services import apply_profile
 
             with reported():
@@ -117,6 +116,15 @@ class _Program(click.Command):
                 import_module("rackstream.hosting.programs").adopt_settings(file, self.name)
         sys.argv = [ctx.command_path, *arguments]
         sys.exit(self._run(**keywords))
+
+
+def _uses_profile(service: str, arguments: list[str]) -> bool:
+    if service != "client":
+        return service in ("statement", "audit")
+    if arguments[:1] in (["spending"], ["statement"], ["receipts"]):
+        # With an API key, these need nothing but the gateway.
+        return not os.environ.get("RACKSTREAM_CLIENT_API_KEY")
+    return arguments[:1] in (["deposit"], ["session"]) or arguments == ["balance"]
 
 
 class _Root(Group):

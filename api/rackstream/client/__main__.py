@@ -45,6 +45,7 @@ from rackstream.limited_http import LimitedClient
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import ClientSettings, PayerSettings
+from rackstream.types import Address
 
 _MAX_USD6: Final = 10**16 - 1
 
@@ -59,13 +60,12 @@ def main(profile_key: bytes | None = None) -> int:
         url = getattr(arguments, "gateway", None)
         given = {}
         if url and arguments.command in ("deposit", "session"):
-            with LimitedClient(
-                max_bytes=BULK_MAX_BYTES, base_url=url, timeout=known.timeout_s
-            ) as http:
-                given = {"gateway": offered_terms(http).gateway}
-                url = None
+            given = {"gateway": _account_of(url, known)}
+            url = None
         if url and (known.has_only_api_key or arguments.command == "balance"):
             return _run_by_key(arguments, known)
+        if url and profile_key and known.gateway is None:
+            given = {"gateway": _account_of(url, known)}
         settings = load_settings(parser, PayerSettings, **given)
         terms = Terms.from_record(
             settings.deployments_dir, chain_id=settings.chain_id, gateway=settings.gateway
@@ -73,13 +73,20 @@ def main(profile_key: bytes | None = None) -> int:
         if arguments.command == "chat":
             return _chat(arguments, settings, terms)
         if url:
-            return _list(arguments, settings, terms)
+            return _list(arguments, settings, terms, profile_key)
         signer = Signer(profile_key) if profile_key else settings.signer(settings.chain_id)
         refuse_well_known(signer.address, settings.chain_id)
         return asyncio.run(_run_on_chain(arguments, settings, terms, signer))
     except RackstreamError as error:
         print(f"{error.code}: {error.message}", file=sys.stderr)
         return 2 if isinstance(error, ConfigurationError) else 1
+
+
+def _account_of(gateway_url: str, settings: ClientSettings) -> Address:
+    with LimitedClient(
+        max_bytes=BULK_MAX_BYTES, base_url=gateway_url, timeout=settings.timeout_s
+    ) as http:
+        return offered_terms(http).gateway
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -179,9 +186,15 @@ def _print(answered: Answered) -> int:
     return 0
 
 
-def _list(arguments: argparse.Namespace, settings: PayerSettings, terms: Terms) -> int:
+def _list(
+    arguments: argparse.Namespace, settings: PayerSettings, terms: Terms, profile_key: bytes | None
+) -> int:
     """List the receipts or the spending of the payer, or of a session key."""
-    signer, payer = settings.channel()
+    if profile_key:
+        signer = Signer(profile_key)
+        payer = signer.address
+    else:
+        signer, payer = settings.channel()
     with LimitedClient(
         max_bytes=BULK_MAX_BYTES, base_url=arguments.gateway, timeout=settings.timeout_s
     ) as http:

@@ -17,6 +17,8 @@ from rackstream.client.voucher_channel import Terms
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.published_batches import BatchSummary, PublishedBatch
+from rackstream.hosting.keystores import ensure_key
+from rackstream.kit.cli import profiles
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.examples import BATCHES, run_example
 from tests.support.forked import run_forked
@@ -138,6 +140,23 @@ def test_client_command__receipts__lists_them(shop):
     lines = done.stdout.splitlines()
     assert [line.split()[0] for line in lines] == ids[::-1]
     assert all(MODEL in line for line in lines), json.dumps(lines)
+
+
+def test_client_command__only_a_profile__shows_its_accounts_spending(shop, tmp_path, monkeypatch):
+    customer = shop.customer(76, USD)
+    ask(customer)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    ensure_key(tmp_path, "payer", customer.account.key)
+    keystore = str(tmp_path / "payer.json")
+    profiles.add(
+        "mine", profiles.Profile(shop.anvil.url, LOCAL_CHAIN_ID, str(shop.folder), keystore)
+    )
+
+    done = run_forked(
+        "rackstream", "client", "spending", "--gateway", shop.gateway.url, env=dict(os.environ)
+    )
+
+    assert "1 request" in done.stdout, done.stderr
 
 
 def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(shop, monkeypatch, capsys):

@@ -19,7 +19,7 @@ from rackstream.chain.signer import AccountSigner, KeySigner
 from rackstream.config_files import read_text
 from rackstream.domain.signing.codec import to_address
 from rackstream.errors import KeyRefused, NotFound
-from rackstream.keys import WELL_KNOWN_ACCOUNTS, well_known_key
+from rackstream.keys import TEST_ACCOUNTS, WELL_KNOWN_ACCOUNTS, well_known_key
 from rackstream.option_names import uses_keywords
 from rackstream.types import Address
 
@@ -69,9 +69,9 @@ def passphrase_variable(alias: str) -> str:
 
 def find_signer(alias: str) -> AccountSigner:
     """Find an account by alias. It is unlocked when it first signs. Raises UnknownAccount."""
-    if (test := _TEST_ALIAS.fullmatch(alias)) and int(test[1]) < len(WELL_KNOWN_ACCOUNTS):
+    if (test := _TEST_ALIAS.fullmatch(alias)) and int(test[1]) in TEST_ACCOUNTS:
         number = int(test[1])
-        return KeySigner(Address(WELL_KNOWN_ACCOUNTS[number]), lambda: well_known_key(number))
+        return KeySigner(Address(TEST_ACCOUNTS[number]), lambda: well_known_key(number))
     if (keystore := Path(alias) if alias.endswith(".json") else keystores().get(alias)) is not None:
         return KeySigner(address_in(keystore), lambda: unlock(alias, keystore))
     if not test and find_spec("ape") is not None:
