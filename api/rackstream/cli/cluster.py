@@ -5,6 +5,7 @@ from __future__ import annotations
 import rackstream.cli.cluster_revenue
 import rackstream.features.history.commands
 import rackstream.features.income.commands
+import rackstream.features.loans.commands.specs
 import rackstream.features.outlooks.cluster_commands
 import rackstream.features.outlooks.commands
 import rackstream.features.parties.commands

@@ -8,6 +8,7 @@ import click
 
 from rackstream.cli.legacy.spelling import old, same, yes_option
 from rackstream.features.clusters import commands
+from rackstream.features.loans.commands import specs
 from rackstream.kit.cli.options import UtcTime, cluster_option
 
 if TYPE_CHECKING:
@@ -53,8 +54,8 @@ async def schedule_spec(
     elif not any(wanted.values()):
         await commands.view_spec.call(run, cluster_id=cluster_id)
     elif not dry_run:
-        await commands.schedule_spec.call(run, cluster_id=cluster_id, **wanted)
-    elif (change := await commands.wanted_change(run, cluster_id, **wanted)).fields:
+        await specs.schedule_spec.call(run, cluster_id=cluster_id, **wanted)
+    elif (change := await specs.wanted_change(run, cluster_id, **wanted)).fields:
         run.say("\n".join(change.describe("changes" if change.is_scheduled else "would change")))
     else:
         run.say(f"cluster {cluster_id} has this specification already")

@@ -17,7 +17,6 @@ from rackstream.redaction import host_of
 from rackstream.types import EPOCH_SECONDS, Address
 
 if TYPE_CHECKING:
-    from rackstream.features.clusters.spec_changes import Change
     from rackstream.kit.cli.run import Run
 
 cluster = Noun(
@@ -191,6 +190,17 @@ async def appoint(run: Run, cluster_id: int, power: str, who: Address) -> None:
         run.say(f"{who} is now {roles.name_of(roles.over(number, cluster_id))}")
 
 
+@cluster.sends("dismiss-operator", signer="the cluster's issuer")
+@cluster_argument
+@click.option("--who", type=Wallet(), required=True, help="The operator's account.")
+async def dismiss_operator(run: Run, cluster_id: int, who: Address) -> None:
+    """Dismiss a cluster's operator. For an offered cluster, use `consent request` or a vote."""
+    from rackstream.features.clusters import plans
+
+    if await run.send(await plans.dismiss_operator(run.platform, run.address, cluster_id, who)):
+        run.say(f"{who} is no longer an operator of cluster {cluster_id}")
+
+
 @cluster.sends("go-live", signer=ISSUER_OR_TRUSTEE)
 @cluster_argument
 @click.option(
@@ -293,102 +303,6 @@ async def view_spec(run: Run, cluster_id: int) -> None:
     change = await spec_changes.scheduled(run.platform, cluster_id)
     lines = change.describe() if change else [f"cluster {cluster_id}: no change is scheduled"]
     run.show(schemas.scheduled_change(cluster_id, change), *lines)
-
-
-@spec.sends("schedule", signer=ISSUER_OR_TRUSTEE)
-@cluster_argument
-@manifest_option
-@replace_option
-@click.option(
-    "--replacements",
-    "log",
-    type=InputFile(),
-    help="A file with OLD and NEW in each line. Lines that are done already are skipped.",
-)
-@set_option
-@click.option("--start", type=UtcTime(), help="The start, in UTC. Default: as soon as allowed.")
-@reporter_option
-async def schedule_spec(
-    run: Run,
-    cluster_id: int,
-    manifest: Path | None,
-    pairs: tuple[tuple[str, str], ...],
-    changes: tuple[str, ...],
-    start: int | None,
-    reporter: str | None,
-    log: Path | None = None,
-) -> None:
-    """Schedule a change of a cluster's specification, such as replacing a broken GPU.
-
-    A change that may cost the holders money needs seven days' notice. Any other change needs one
-    full hour's notice.
-    """
-    from rackstream.features.clusters import gpu_manifests, held_chips, plans, replacements
-
-    if log is not None:
-        if manifest is None:
-            raise click.UsageError("--replacements needs --gpus")
-        pairs = (*replacements.read(log), *pairs)
-    change = await wanted_change(
-        run=run,
-        cluster_id=cluster_id,
-        manifest=manifest,
-        pairs=pairs,
-        changes=changes,
-        start=start,
-        reporter=reporter,
-    )
-    if reporter is not None and change.gpus is not None:
-        held_chips.require_free(reporter, change.gpus)
-    plan = await plans.schedule_spec(run.platform, run.address, change)
-    later = [f"Write the new GPUs to {manifest}."] if pairs else []
-    later += ["Submit the manifest to the reporter."] if reporter else []
-    await run.send(replace(plan, later=later))
-    if change.fields:
-        run.say("\n".join(change.describe()), fromEpoch=change.from_epoch)
-    else:
-        run.say(f"cluster {cluster_id} has this specification already")
-    if change.gpus is None or manifest is None or run.mode.dry_run:
-        return
-    if pairs:
-        gpu_manifests.write(manifest, change.gpus)
-        run.say(f"{manifest} has the new GPUs")
-    if reporter is None:
-        run.say("Submit the manifest to a reporter: repeat the command with --reporter URL")
-    else:
-        gpu_manifests.submit(reporter, change.gpus, earlier=change.earlier_gpus)
-        run.say("the reporter has the manifest")
-
-
-async def wanted_change(
-    run: Run,
-    cluster_id: int,
-    manifest: Path | None,
-    pairs: tuple[tuple[str, str], ...],
-    changes: tuple[str, ...],
-    start: int | None,
-    reporter: str | None,
-) -> Change:
-    """Build the specification change from the options of `spec schedule`."""
-    from rackstream.features.clusters import gpu_manifests, spec_changes
-
-    if manifest is None and (pairs or reporter):
-        raise click.UsageError("--replace and --reporter need --gpus")
-    if manifest is None and not changes:
-        raise click.UsageError("name the change with --gpus or --set")
-    change = await spec_changes.prepare(
-        run.platform,
-        cluster_id,
-        spec_changes.parse_changes(changes),
-        start or 0,
-        gpu_manifests.read(manifest, cluster_id) if manifest else None,
-        pairs,
-        # Allow an unchanged specification, so that its manifest can still be submitted.
-        may_be_present=reporter is not None,
-    )
-    for warning in change.warnings():
-        run.warn(f"warning: {warning}")
-    return change
 
 
 @spec.sends("cancel", signer=ISSUER_OR_TRUSTEE)

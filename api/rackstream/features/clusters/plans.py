@@ -18,6 +18,7 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import Conflict, Incoherent, NotFound
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.handover import describe_operator_pay
 from rackstream.features.clusters.messages import FIXED_ISSUER, both_offices
 from rackstream.features.clusters.reader.registry import (
     find_registered,
@@ -170,7 +171,25 @@ async def appoint(
     other = {roles.TRUSTEE: roles.TRANSFER_AGENT, roles.TRANSFER_AGENT: roles.TRUSTEE}.get(power)
     has_both = other and await platform.authority.has_role(roles.over(other, cluster_id), who)
     terms = [f"Warning: {both_offices(who)}"] if has_both else []
+    if power == roles.OPERATOR:
+        terms += describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id))
     return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text), terms=terms)
+
+
+async def dismiss_operator(
+    platform: Platform, sender: Address, cluster_id: int, who: Address
+) -> Plan:
+    vehicle = await find_vehicle(platform, cluster_id)
+    role = roles.over(roles.OPERATOR, cluster_id)
+    if not await platform.authority.has_role(role, who):
+        return Plan(note=f"nothing sent: {who} is not {roles.name_of(role)}")
+    if vehicle is not None:
+        raise _needs_consent(cluster_id, f"request {cluster_id} --dismiss-operator {who}")
+    text = f"Dismiss {who} as {roles.name_of(role)}."
+    return Plan.of(
+        platform.authority.step("revokeRole", role, who, text=text),
+        terms=describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id)),
+    )
 
 
 async def go_live(

@@ -78,7 +78,16 @@ class Change:
 
     def warnings(self) -> list[str]:
         known = set(spec_warnings(self.before))
-        return [warning for warning in spec_warnings(self.after) if warning not in known]
+        warnings = [warning for warning in spec_warnings(self.after) if warning not in known]
+        if self.gpus is not None and self.earlier_gpus is not None:
+            kept = {gpu.agent for gpu in self.gpus if gpu.gpu_id in self.earlier_gpus}
+            warnings += [
+                f"all GPUs of the agent {agent} are replaced, and the new ones count as down unless"
+                " that key signs their samples. For a new machine with its own key, the operator"
+                f" runs `rackstream apply --replace-node {agent} node.json` instead"
+                for agent in sorted({gpu.agent for gpu in self.gpus} - kept)
+            ]
+        return warnings
 
 
 def key_of(field: str) -> str:
@@ -111,7 +120,7 @@ async def scheduled(platform: Platform, cluster_id: int, block: At = NEXT_BLOCK)
     if not from_epoch:
         return None
     before = await spec_at(platform, cluster_id, from_epoch - 1)
-    return Change(cluster_id, from_epoch, before, _by_field(spec), is_scheduled=True)
+    return Change(cluster_id, from_epoch, before, by_field(spec), is_scheduled=True)
 
 
 async def prepare(
@@ -141,10 +150,11 @@ async def prepare(
         # The GPUs' root does not affect the notice period.
         count = {} if gpus is None else {"gpuCount": len(gpus)}
         now = await platform.now()
-        earliest = await _earliest_epoch(platform, cluster_id, {**before, **count, **fields})
+        earliest = await earliest_epoch(platform, cluster_id, {**before, **count, **fields})
         # Add time for sending, unless no notice applies: the cluster may go live next hour.
         if earliest > epoch_at(now) + 1:
-            earliest += epoch_at(now + SENDING_SECONDS) - epoch_at(now)
+            # The registry rounds up, so an hour's first second still counts as the hour before.
+            earliest += epoch_at(now + SENDING_SECONDS) - epoch_at(now - 1)
         first = Epoch(max(earliest, epoch_at(not_before + EPOCH_SECONDS - 1)))
     earlier = None
     if gpus is not None:
@@ -202,7 +212,7 @@ def _replace(
     return GpuSet(gpus.cluster_id, records.values())
 
 
-async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
+async def earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
     """Return the first epoch from which the registry accepts `spec`.
 
     This simulates a change from epoch 0, which reverts with the earliest allowed epoch. Raises
@@ -221,8 +231,8 @@ async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> in
 
 
 async def spec_at(platform: Platform, cluster_id: int, epoch: int) -> Spec:
-    return _by_field((await platform.registry.read("specAt", cluster_id, epoch)).spec)
+    return by_field((await platform.registry.read("specAt", cluster_id, epoch)).spec)
 
 
-def _by_field(spec: Sequence[bytes | int]) -> Spec:
+def by_field(spec: Sequence[bytes | int]) -> Spec:
     return dict(zip(SPEC_FIELDS, spec, strict=True))

@@ -232,6 +232,16 @@ def supplier_money(offering: OfferingReading, calls: Iterable[PendingCall]) -> I
             yield Notice(kind, ALERT, cluster_id, text, action, deadline=call.ready_at, key=payee)
 
 
+def handover(cluster_id: ClusterId, usd6: int, call_id: bytes, ready_at: int | None) -> Notice:
+    text = (
+        f"A change of operator is proposed, and you have not withdrawn {dollars(usd6)} of your pay."
+        " Withdraw it now and again just before the change, or the next operator can take it."
+    )
+    action = _action("Withdraw it", cluster_id, "/operator", f"income withdraw-costs {cluster_id}")
+    key = short_id(call_id)
+    return Notice(Kind.HANDOVER_DUE, WARNING, cluster_id, text, action, deadline=ready_at, key=key)
+
+
 def legal_order(order: Order, now: int, *, is_trustee: bool) -> Iterator[Notice]:
     """Yield the next step of an order, for the trustee or the transfer agent."""
     if order.status is OrderStatus.PROPOSED:

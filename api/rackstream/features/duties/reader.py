@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from enum import Enum, auto
 from typing import Final
 
@@ -14,13 +14,16 @@ from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.handover import unwithdrawn_usd6
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
 from rackstream.features.duties import messages
+from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.notices.messages import not_checked
 from rackstream.features.notices.notice import Notice
 from rackstream.features.notices.reader import NEWS_SECONDS, NoticeReader
 from rackstream.features.offerings.contract import OfferingState, Office, Vehicle, first_block
 from rackstream.features.offerings.reader.offerings import unless_broken
+from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.reporters.reader import OpenDisputeReader
 from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import ZERO_DIGEST, Address, ClusterId
@@ -35,9 +38,14 @@ class _Job(Enum):
     TRANSFER_AGENT = auto()
     SPONSOR = auto()
     SUPPLIER = auto()
+    OPERATOR = auto()
 
 
-_POWERS: Final = {roles.TRUSTEE: _Job.TRUSTEE, roles.TRANSFER_AGENT: _Job.TRANSFER_AGENT}
+_POWERS: Final = {
+    roles.TRUSTEE: _Job.TRUSTEE,
+    roles.TRANSFER_AGENT: _Job.TRANSFER_AGENT,
+    roles.OPERATOR: _Job.OPERATOR,
+}
 _CONSENTING: Final = {_Job.TRUSTEE: Office.TRUSTEE, _Job.SPONSOR: Office.SPONSOR}
 
 _Jobs = dict[ClusterId, set[_Job]]
@@ -182,7 +190,27 @@ class DutyReader:
             duties += messages.delivery(cluster, offering, block.time)
         if _Job.SUPPLIER in jobs:
             duties += messages.supplier_money(offering, calls)
+        if _Job.OPERATOR in jobs:
+            duties += await self._handover(block, cluster_id, calls)
         return duties
+
+    async def _handover(
+        self, block: Block, cluster_id: ClusterId, pending: Sequence[PendingCall]
+    ) -> list[Notice]:
+        """Tell an operator to withdraw its pay while a request or a vote could replace it."""
+        state = await self._platform.waterfall.state(cluster_id, block=block.number)
+        if not (usd6 := unwithdrawn_usd6(state)):
+            return []
+        calls = [VehicleCall(call.target, call.data) for call in pending]
+        votes = await self._notices.votes.votes(cluster_id, block)
+        for proposal in votes.proposals if votes else ():
+            if proposal.is_open:
+                calls += [decision.call for decision in proposal.decisions if decision.call]
+        ids = {call.id for call in calls if call.changes_operator_of() == cluster_id}
+        if not ids:
+            return []
+        times = [call.ready_at for call in pending if call.id in ids and call.ready_at]
+        return [messages.handover(cluster_id, usd6, min(ids), min(times, default=None))]
 
     async def _legal(
         self, block: Block, cluster_id: ClusterId, jobs: Collection[_Job]

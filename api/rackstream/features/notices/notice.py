@@ -80,6 +80,7 @@ class Kind(StrEnum):
     GO_LIVE_DUE = "Go live"
     ACCEPTANCE_DUE = "Acceptance test runs"
     PAYMENT_DUE = "Payment is due to you"
+    HANDOVER_DUE = "Withdraw your pay"
     ORDER_DUE = "Legal order waits"
     FREEZE_DUE = "Freeze waits"
     RECOVERY_DUE = "Lost wallet to recover"

@@ -18,6 +18,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
+from rackstream.features.clusters.handover import describe_operator_pay
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
@@ -211,16 +212,12 @@ class DecisionReader:
         )
 
     async def _operator_effect(self) -> str:
-        waterfall = self.platform.waterfall
-        at = self.block.number
-        unpaid = (await waterfall.read("state", self.cluster_id, block=at)).operatorShortfall
+        state = await self.platform.waterfall.state(self.cluster_id, block=self.block.number)
         text = (
             "The running cost does not change: whoever operates is paid at most"
             f" {dollars(_max_yearly_cost_up(await self._spec()))} a year."
         )
-        if unpaid:
-            text += f" {dollars(unpaid)} of unpaid cost stays with the role."
-        return text
+        return " ".join([text, *describe_operator_pay(self.cluster_id, state)])
 
     @property
     def _offering(self) -> Offering:

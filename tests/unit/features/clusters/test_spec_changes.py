@@ -188,7 +188,7 @@ def test_schedule__log_of_replacements__one_change_and_later_lines_wait(
     log = tmp_path / "replaced.csv"
     log.write_text("old,new\na,c\nb,d\nc,e\n")
     line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replacements {log}"
-    terminal.ok(line, issuer)
+    assert "apply --replace-node" in terminal.run(line, issuer).stderr
     terminal.ok(line, issuer)
     assert uuids_in(manifest) == {"d", "e"}
 

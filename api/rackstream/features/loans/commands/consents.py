@@ -120,6 +120,7 @@ def request_options(function: Function) -> Function:
         ("--cancel-transfers", ID, "Cancel the open forced transfers up to this order."),
         ("--dismiss-operator", Wallet(), "Dismiss an operator."),
         ("--dismiss-transfer-agent", Wallet(), "Dismiss a transfer agent."),
+        ("--related-party", Wallet(), "Declare this wallet related, which takes away its vote."),
         ("--unblock-loan", click.IntRange(1, 4), "Lift the block on the loan of this rank."),
     )
     for flag, kind, text in reversed(changes):
@@ -153,12 +154,13 @@ async def requested_calls(
         "cancel_transfers": calls.transfer_cancellation,
         "dismiss_operator": partial(calls.dismissal, power=OPERATOR),
         "dismiss_transfer_agent": partial(calls.dismissal, power=TRANSFER_AGENT),
+        "related_party": calls.relation,
         "unblock_loan": calls.loan_unblock,
     }
     return [
         await build(run.platform, cluster_id, changes[name])
         for name, build in builders.items()
-        if changes[name] is not None
+        if changes.get(name) is not None
     ]
 
 

@@ -11,8 +11,10 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict, NotFound, UndecodableAnswer
 from rackstream.features.clusters.governance import governance_of, keeps_promises
+from rackstream.features.clusters.handover import describe_operator_pay
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
 from rackstream.features.loans.reader.vehicles import debts_of, facilities_of, facility_of
@@ -55,6 +57,14 @@ class VehicleCall:
         except UndecodableAnswer:
             return None
 
+    def changes_operator_of(self) -> int | None:
+        """Return the cluster whose operator this call appoints or dismisses, if any."""
+        for function in ("grantRole", "revokeRole"):
+            if arguments := self.arguments("Authority", function):
+                power, cluster_id = divmod(int(arguments[0]), roles.MAX_CLUSTER_ID + 1)
+                return cluster_id if power == roles.OPERATOR else None
+        return None
+
 
 async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[str]:
     """Describe a Vehicle's call in lines of text: a title, then its terms, indented."""
@@ -64,6 +74,8 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         role, account, _ = grant
         if others := [member for member in await members_of(platform, role) if member != account]:
             details.append(f"In addition to: {', '.join(others)}")
+    if cluster_id := call.changes_operator_of():
+        details += describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id))
     if call.arguments("Vehicle", "windUp") is not None and await governance_of(vehicle):
         details.append("The price is the first bid in a 30-day auction. The highest bid wins.")
     if (opening := call.arguments("Facility", "open")) and not await governance_of(vehicle):
@@ -110,6 +122,13 @@ async def dismissal(
     if not await platform.authority.has_role(role, account):
         raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
     return VehicleCall.to(platform.authority, "revokeRole", role, account)
+
+
+async def relation(platform: Platform, cluster_id: int, wallet: Address) -> VehicleCall:
+    """Build the call that declares a wallet a related party, from the current hour on."""
+    epoch = epoch_at(await platform.now())
+    related = platform.contract("RelatedParties")
+    return VehicleCall.to(related, "declare", cluster_id, wallet, epoch, bytes(32))
 
 
 async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address) -> VehicleCall:

@@ -1,0 +1,197 @@
+"""Requests a specification change that an offered cluster's trustee cannot make alone.
+
+The parties agree to one exact call, which includes the start time. The registry's notice period
+begins only when that call is executed. So the start must leave time for both vote and notice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.plan import Plan, Step
+from rackstream.chain.platform import Platform
+from rackstream.chain.simulation import simulate
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.errors import Conflict, ContractReverted
+from rackstream.features.clusters.governance import governance_of, keeps_promises
+from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.features.clusters.spec_changes import Change, by_field, earliest_epoch
+from rackstream.features.loans.messages.calls import short_id
+from rackstream.features.loans.plans import consents
+from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.loans.reader.vehicles import pending_calls
+from rackstream.features.offerings.contract import Office, Vehicle
+from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.features.platform.reader import members_of
+from rackstream.formatting import utc
+from rackstream.types import EPOCH_SECONDS, Address, Epoch
+
+_VOTE_HOURS: Final = 12 * 24
+"""The longest vote: three days to delegate, seven to vote, and two after a late quorum."""
+
+_DEFAULT_HOURS: Final = 21 * 24
+_MIN_HOURS: Final = _VOTE_HOURS + 24
+
+_OLD_NOTICE_HOURS: Final = 14 * 24
+"""Before contract release 0.5.0, the Vehicle has a notice period of its own."""
+
+_NOT_ROUTINE: Final = ("Vehicle_NotRoutine", "Vehicle_TermOutOfRange")
+
+_APPROVERS: Final = {
+    Office.SPONSOR: "The sponsor",
+    Office.TRUSTEE: "The trustee",
+    Office.LEAD_AGENT: "The agent of each loan",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class SpecRequest:
+    """A change, and the call that schedules it. After the Unix time `execute_by`, the call fails
+    because too little notice is left."""
+
+    change: Change
+    call: VehicleCall
+    execute_by: int
+
+
+async def needs_consent(platform: Platform, change: Change) -> bool:
+    """Whether the cluster's Vehicle would refuse this change from the trustee alone."""
+    vehicle = await find_vehicle(platform, change.cluster_id)
+    if vehicle is None or change.is_scheduled or not change.fields:
+        return False
+    step = vehicle.step("scheduleSpec", change.from_epoch, change.after, text="")
+    revert = await _revert_for_trustee(platform, change.cluster_id, step)
+    return revert is not None and revert.name in _NOT_ROUTINE
+
+
+async def prepare(platform: Platform, change: Change, start: int | None) -> SpecRequest:
+    """Choose the change's start, and build its call. A pending request for the same change is
+    reused, unless the user asks for a later `start`. Raises Conflict or ContractReverted."""
+    cluster_id = change.cluster_id
+    if change.earlier_gpus is not None:
+        raise Conflict(
+            "this change needs consent, but replacing GPUs does not: replace them first, in a"
+            " separate command"
+        )
+    vehicle = await vehicle_of(platform, cluster_id)
+    earliest = await earliest_epoch(platform, cluster_id, change.after)
+    notice_hours = earliest - epoch_at(await platform.now())
+    hours = _DEFAULT_HOURS if start is None else _MIN_HOURS
+    if not await keeps_promises(vehicle):
+        hours += _OLD_NOTICE_HOURS
+    from_epoch = max(earliest + hours, change.from_epoch)
+    for pending in (await _pending_changes(platform, change)).values():
+        if pending.after == change.after and pending.from_epoch >= change.from_epoch:
+            from_epoch = pending.from_epoch
+    call = VehicleCall.to(platform.registry, "scheduleSpec", cluster_id, from_epoch, change.after)
+    await _require_votable(platform, vehicle, cluster_id, call)
+    return SpecRequest(
+        change=replace(change, from_epoch=Epoch(from_epoch)),
+        call=call,
+        execute_by=epoch_start(Epoch(from_epoch - notice_hours)),
+    )
+
+
+async def plan_request(platform: Platform, sender: Address, request: SpecRequest) -> Plan:
+    change = request.change
+    plan = await consents.agree(platform, sender, change.cluster_id, request.call)
+    terms = [
+        *change.describe("would change"),
+        "The trustee cannot make this change alone. You request it, which counts as your consent.",
+        "From its execution until its start, no GPU can be replaced.",
+    ]
+    if "gpuCount" in change.fields and "gpuSetRoot" not in change.fields:
+        terms.append("Warning: the list of GPUs stays the same. Give the new list with --gpus.")
+    return replace(plan, terms=terms)
+
+
+async def next_steps(platform: Platform, request: SpecRequest) -> list[str]:
+    """Say who must still agree to a request that was sent, by when, and with which commands."""
+    cluster_id = request.change.cluster_id
+    call_id = short_id(request.call.id)
+    calls = await pending_calls(platform, await vehicle_of(platform, cluster_id))
+    pending = next((call for call in calls if call.id == request.call.id), None)
+    if pending is None:
+        # Anybody can execute a call in the block after its last consent.
+        return request.change.describe()
+    missing = set(pending.waits_for) | ({Office.SPONSOR} - pending.consents.keys())
+    steps = [
+        f"{name} agrees: `rackstream consent approve {cluster_id} {call_id}`"
+        for office, name in _APPROVERS.items()
+        if office in missing
+    ]
+    if Office.HOLDERS in missing:
+        propose_by = request.execute_by - _VOTE_HOURS * EPOCH_SECONDS
+        steps.append(
+            f"The holders vote, which takes 10 to 12 days. Start the vote by {utc(propose_by)}:"
+            f" `rackstream vote propose {cluster_id} --agree {call_id}`"
+        )
+    steps.append(
+        f"A keeper, or anybody else, runs `rackstream consent execute {cluster_id} {call_id}`"
+    )
+    lines = [
+        *request.change.describe("would change"),
+        f"Nothing is scheduled yet. These steps must be done by {utc(request.execute_by)}:",
+        *(f"  {number}. {step}" for number, step in enumerate(steps, 1)),
+    ]
+    if "gpuSetRoot" in request.change.fields:
+        lines.append(
+            "The operator's `serve` then submits the GPU manifest to the reporters. To submit it"
+            " yourself, repeat this command with --reporter URL."
+        )
+    return lines
+
+
+async def overwrite_warnings(platform: Platform, change: Change) -> list[str]:
+    """Warn of pending requests that would undo a change. Each states the whole specification."""
+    cluster_id = change.cluster_id
+    if await find_vehicle(platform, cluster_id) is None:
+        return []
+    return [
+        f"the pending request {call_id} would undo this change. Object to it with `rackstream"
+        f" consent object {cluster_id} {call_id}`, and request it again once this change applies"
+        for call_id, pending in (await _pending_changes(platform, change)).items()
+        if pending.from_epoch > change.from_epoch
+        if any(pending.after[field] != change.after[field] for field in change.fields)
+    ]
+
+
+async def _pending_changes(platform: Platform, change: Change) -> Mapping[str, Change]:
+    """Return the requested changes of the same cluster that nobody objects to, by call id."""
+    found = {}
+    for call in await pending_calls(platform, await vehicle_of(platform, change.cluster_id)):
+        arguments = VehicleCall(call.target, call.data).arguments("ClusterRegistry", "scheduleSpec")
+        if arguments and all(consent.agreed for consent in call.consents.values()):
+            _, from_epoch, spec = arguments
+            found[short_id(call.id)] = replace(change, from_epoch=from_epoch, after=by_field(spec))
+    return found
+
+
+async def _require_votable(
+    platform: Platform, vehicle: Vehicle, cluster_id: int, call: VehicleCall
+) -> None:
+    """Raise ContractReverted if the change is beyond what any vote can approve."""
+    governance = await governance_of(vehicle)
+    if governance is None or governance.governor is None:
+        return
+    consent = vehicle.encode("consent", call.target, call.data, True)
+    step = governance.governor.step("propose", [vehicle.address], [0], [consent], "", text="")
+    revert = await _revert_for_trustee(platform, cluster_id, step)
+    if revert is not None and revert.name == "HolderGovernor_TermOutOfRange":
+        raise revert
+
+
+async def _revert_for_trustee(
+    platform: Platform, cluster_id: int, step: Step
+) -> ContractReverted | None:
+    """Simulate a step as the cluster's trustee, so that each release's own rules decide."""
+    trustees = await members_of(platform, roles.over(roles.TRUSTEE, cluster_id))
+    try:
+        if trustees:
+            await simulate(platform, [step], trustees[0])
+    except ContractReverted as revert:
+        return revert
+    return None

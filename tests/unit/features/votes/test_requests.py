@@ -1,0 +1,77 @@
+"""Changes that need consent. tests/e2e/test_operator_events.py carries out new specifications."""
+
+import pytest
+from ape import chain
+
+from rackstream.formatting import utc
+from tests.support.owners import days_later, life, owned, proposal_in  # noqa: F401
+from tests.support.raising import DAY
+from tests.support.scenario import travel_to
+
+# ruff: noqa: F811
+
+pytestmark = pytest.mark.usefixtures("owned")
+
+RESERVE = "cluster spec schedule 1 --set reserveTarget=9000000"
+
+
+@pytest.fixture
+def approve(terminal, issuer, relayer, holder):
+    """Gets the consent of sponsor, lender and holders."""
+
+    def approve(call_id):
+        for party in (issuer, relayer):
+            terminal.ok(f"consent approve 1 {call_id}", party)
+        proposal = proposal_in(terminal.ok(f"vote propose 1 --agree {call_id}", holder))
+        days_later(3)
+        terminal.ok(f"vote cast 1 {proposal} for", holder)
+        days_later(7)
+        terminal.ok(f"vote execute 1 {proposal}", holder)
+
+    return approve
+
+
+def test_schedule__repeated_then_executed_at_its_deadline__is_one_change(
+    terminal, trustee, approve
+):
+    request = terminal.json(RESERVE, trustee)
+    days_later(1)
+    assert terminal.json(RESERVE, trustee)["callId"] == request["callId"]
+    approve(request["callId"])
+    travel_to(request["executeBy"])
+
+    terminal.ok(f"consent execute 1 {request['callId']}")
+
+    assert terminal.json("cluster spec view 1")["fromEpoch"] == request["fromEpoch"]
+    assert terminal.json(RESERVE, trustee)["steps"] == []
+
+
+def test_schedule__start_tomorrow__still_leaves_time_to_vote(terminal, issuer):
+    now = chain.pending_timestamp
+    request = terminal.json(f"{RESERVE} --start {utc(now + DAY)[:10]}", issuer)
+
+    assert now + 12 * DAY < request["executeBy"] < now + 14 * DAY
+    assert "The trustee agrees" in request["messages"][0]
+
+
+def test_schedule__more_than_a_vote_can_approve__requests_nothing(terminal, trustee):
+    assert "and $0.20" in terminal.refused("cluster spec schedule 1 --set tariff=0.9", trustee)
+
+
+def test_schedule__gpus_replaced_during_a_request__warns_of_the_request(terminal, trustee):
+    call_id = terminal.json(RESERVE, trustee)["callId"]
+
+    result = terminal.run(f"cluster spec schedule 1 --set gpuSetRoot=0x{'ab' * 32}", trustee)
+
+    assert f"{call_id[:10]} would undo this change" in result.stderr
+
+
+def test_request__related_party__is_declared_after_the_vote(
+    terminal, life, trustee, other_holder, approve
+):
+    call_id = terminal.json(f"consent request 1 --related-party {other_holder}", trustee)["callId"]
+    approve(call_id)
+
+    terminal.ok(f"consent execute 1 {call_id}")
+
+    assert life.system.related.relationOf(1, other_holder).isDeclared
