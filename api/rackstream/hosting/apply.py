@@ -19,6 +19,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -36,27 +37,36 @@ from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.shares.issuing import issue
 from rackstream.formatting import shares, utc
 from rackstream.hosting import gas, own_platform, parties, prices, successors
-from rackstream.hosting.config import Config
+from rackstream.hosting.config import Config, read
 from rackstream.hosting.parties import NOT_LIVE, WaitingForPlatform
 from rackstream.kit.cli.run import Run
 from rackstream.types import ClusterId, Epoch
 
 _REGISTRARS_FILE: Final = "registration.json"
 
+_MERGING: Final = (
+    "Only one change can be scheduled at a time. This change is cancelled, and then scheduled again"
+    " together with the new one. Its notice period restarts."
+)
 
-async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
-    """Run all steps. If another party must act first, say so and raise WaitingForPlatform."""
+
+async def apply(
+    run: Run, config: Config, *, signs_prices: bool = True, new_gpus: GpuSet | None = None
+) -> None:
+    """Run all steps. `new_gpus` replaces the machine's manifest. If another party must act first,
+    say so and raise WaitingForPlatform."""
     platform = run.platform
     is_own = config.platform is None
-    if config.own_cluster:
-        for warning in config.own_cluster.warnings():
-            run.warn(f"warning: {warning}")
+    _show_warnings(run, config)
     _keep_record(run, config)
     successors.ensure_keys(config)
     if (config.data / "logs").exists():
         # Refill running services first, in case a later step fails.
         await run.send(await gas.refill(platform.client, config))
     servers, unreachable = prices.find_servers(config) if signs_prices else ([], [])
+    if new_gpus is not None:
+        await _change_gpus(run, config, new_gpus)
+        config = read(config.path)
     if is_own:
         terms = [term for sale in config.sales for term in prices.describe(sale)]
         await own_platform.deploy(run, config, terms)
@@ -87,6 +97,39 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     waiting += await parties.announce(run, config, cluster_id)
     run.say(await _summary(run, config, cluster_id, waiting), waiting=waiting)
     run.report(clusterId=cluster_id or None)
+
+
+def _show_warnings(run: Run, config: Config) -> None:
+    warnings = [warning for sale in config.sales for warning in sale.warnings]
+    if config.own_cluster:
+        warnings += config.own_cluster.warnings()
+    for warning in warnings:
+        run.warn(f"warning: {warning}")
+
+
+async def _change_gpus(run: Run, config: Config, gpus: GpuSet) -> None:
+    """Save a new manifest. For the user's own registered cluster, that happens only once the change
+    is checked and confirmed. If sending it then fails, a plain `apply` completes it."""
+    platform = run.platform
+    save = partial(gpu_manifests.write, config.manifest, gpus)
+    may_be_registered = config.own_cluster and platform.deployment.find("ClusterRegistry")
+    cluster_id = await _find(run, config) if may_be_registered else None
+    if cluster_id is None:
+        save()
+        return
+    await _require_same_share(platform, config, cluster_id)
+    spec = {**config.cluster.spec, "gpuSetRoot": bytes(gpus.root), "gpuCount": len(gpus)}
+    scheduled = await spec_changes.scheduled(platform, cluster_id)
+    if scheduled and scheduled.after == config.cluster.spec != spec:
+        # The new manifest includes the scheduled change, so a later step schedules both as one.
+        plan = await plans.cancel_spec(platform, run.address, cluster_id)
+        plan = replace(plan, terms=[*plan.terms, _MERGING])
+    else:
+        change = await spec_changes.prepare(
+            platform, cluster_id, spec, gpus=gpus, may_be_present=True
+        )
+        plan = await plans.schedule_spec(platform, run.address, change)
+    await run.send(plan, first=save)
 
 
 def _keep_record(run: Run, config: Config) -> None:

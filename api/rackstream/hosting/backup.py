@@ -174,7 +174,7 @@ async def restore(
         damaged = require_same_machine(source, saved / content["config"], keys, folder)
         for file in damaged:
             say(f"warning: {file} is damaged, so it was not compared with the backup.")
-        say(f"The backup is of {utc(content['at'])}. Later receipts and samples are lost.")
+        say(f"The backup was made on {utc(content['at'])}. Later receipts and samples are lost.")
         say("No other machine may still run with these keys.")
         ask()
         config = _restore_files(folder, content, password=password, damaged=damaged, say=say)
@@ -190,6 +190,12 @@ async def restore(
                 _restore_databases(config, {name: work / name for name in content["dumps"]})
         finally:
             await platform.client.close()
+    if config.is_node:
+        say(
+            "Restored. Next: `rackstream serve`, unless it runs. If this node's key was replaced"
+            " after the backup, and the new key is lost, run `rackstream key replace agent`."
+        )
+        return
     add_profile(config)
     say(
         f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
@@ -314,7 +320,8 @@ async def _restore_keys(
     """Add the missing keys. Those that were replaced since the backup go into `replaced/`."""
     if "owner" in keys:
         ensure_key(config.keys, "owner", bytes.fromhex(keys["owner"]))
-    owner = accounts.find_signer(str(config.connection.account)).address
+    # A node has no owner's account, and so revokes no keys on chain.
+    owner = None if config.is_node else accounts.find_signer(str(config.connection.account)).address
     for name, secret in keys.items():
         keystore = keystore_of(config.keys, name)
         address = Signer(bytes.fromhex(secret)).address
@@ -325,7 +332,7 @@ async def _restore_keys(
         retired = keystore_of(config.keys / REPLACED, f"{name}-{address}")
         if keystore.exists():
             keystore = retired
-        elif is_current and await is_revoked(platform, owner, address):
+        elif is_current and owner and await is_revoked(platform, owner, address):
             say(f"The key {name} was replaced since: `rackstream key replace` makes a new one.")
             keystore = retired
         ensure_key(keystore.parent, keystore.stem, bytes.fromhex(secret))

@@ -130,7 +130,8 @@ def init(path: Path, **given: Any) -> None:
         _ask(given, OWN_PLATFORM)
     given["platform"] = given["platform"] or OWN_PLATFORM
     given["name"] = given["name"] or path.resolve().parent.name or "GPU cluster"
-    _check_party(given, given["platform"] == OWN_PLATFORM)
+    _check_platform(given, given["platform"] == OWN_PLATFORM)
+    _check_party(given)
     if not all(url.startswith(("http://", "https://")) for url in given["reporters"]):
         raise click.UsageError("--reporter must begin with http:// or https://")
     sources = [name for name in ("prometheus", "dcgm_url", "amd_url") if given[name]]
@@ -142,29 +143,29 @@ def init(path: Path, **given: Any) -> None:
         asyncio.run(scaffold.create(path.resolve(), scaffold.Answers(**given), click.echo))
 
 
-def _check_party(given: dict[str, Any], is_own: bool) -> None:
-    """Reject options that do not fit the role in `--as`. Expand `--platform` to the URL of the
-    platform file."""
+def _check_platform(given: dict[str, Any], is_own: bool) -> None:
+    """Expand `--platform` to the platform file's URL, and check that it fits the role."""
     from rackstream.chain.record.directory import PATH, file_url
 
     party = given["party"]
-    if not is_own and not given["reporters"]:
+    if not is_own and (party == "node" or not given["reporters"]):
         given["platform"] = file_url(given["platform"])
     is_published = "://" in given["platform"] and given["platform"].endswith(PATH)
     joins = party == "reporter" or given["cluster_id"]
-    has_no_gpus = party in ("founder", "reporter")
-    if party == "node" and not given["cluster_id"]:
-        raise click.UsageError("--as node needs --cluster")
-    if party == "node" and (given["account"] or given["model_servers"] or given["url"]):
-        raise click.UsageError(
-            "a node only measures: --account, --model-server and --url are for an operator"
-        )
     if party == "founder" and not is_own:
         raise click.UsageError("--as founder and --platform exclude each other")
     if joins and is_own:
         raise click.UsageError("name the platform to join with --platform")
     if not (is_own or is_published or given["reporters"]):
         raise click.UsageError("--platform needs the platform's reporters: add --reporter URL")
+
+
+def _check_party(given: dict[str, Any]) -> None:
+    """Reject options that do not fit the role in `--as`."""
+    party = given["party"]
+    has_no_gpus = party in ("founder", "reporter")
+    if party == "node":
+        _check_node(given)
     if has_no_gpus and not given["url"]:
         raise click.UsageError(f"--as {party} needs --url")
     if has_no_gpus and (given["cluster_id"] or given["model_servers"]):
@@ -173,6 +174,15 @@ def _check_party(given: dict[str, Any], is_own: bool) -> None:
         raise click.UsageError("--url needs --model-server")
     if party != "founder" and (given["stablecoin"] or given["safe"]):
         raise click.UsageError("--stablecoin and --safe are for a founder")
+
+
+def _check_node(given: dict[str, Any]) -> None:
+    if not given["cluster_id"]:
+        raise click.UsageError("--as node needs --cluster")
+    if given["account"] or given["model_servers"] or given["url"]:
+        raise click.UsageError(
+            "a node only measures: --account, --model-server and --url are for an operator"
+        )
 
 
 def _ask(given: dict[str, Any], own: str) -> None:
@@ -206,15 +216,39 @@ def _ask(given: dict[str, Any], own: str) -> None:
     multiple=True,
     help="First add the GPUs of a node's gpus.json. Repeatable.",
 )
+@click.option(
+    "--replace-node",
+    "replaced_nodes",
+    type=(str, InputFile()),
+    multiple=True,
+    metavar="OLD FILE",
+    help="First replace a node's GPUs and key with those in a node's gpus.json. OLD is the old"
+    " agent's address, or the UUID of one of its GPUs. Repeatable.",
+)
+@click.option(
+    "--remove-node",
+    "removed_nodes",
+    multiple=True,
+    metavar="OLD",
+    help="First remove all GPUs of a node, named as for --replace-node. Repeatable.",
+)
+@click.option(
+    "--replace-gpu",
+    "replaced_gpus",
+    type=(str, str),
+    multiple=True,
+    metavar="OLD NEW",
+    help="First replace a GPU with another in the same machine, by their UUIDs. Repeatable.",
+)
+@click.option(
+    "--remove-gpu",
+    "removed_gpus",
+    multiple=True,
+    metavar="UUID",
+    help="First remove one GPU. Repeatable.",
+)
 @json_option
-def apply(
-    path: Path,
-    yes: bool,
-    dry_run: bool,
-    find_gpus: bool,
-    node_files: tuple[Path, ...],
-    is_json: bool,
-) -> None:
+def apply(path: Path, yes: bool, dry_run: bool, is_json: bool, **changes: Any) -> None:
     """Send the transactions that make the chain match rackstream.toml.
 
     Run it again after an interruption or an edit. If the platform's registrar must act first, it
@@ -223,26 +257,31 @@ def apply(
     import asyncio
 
     from rackstream.features.clusters import gpu_manifests
-    from rackstream.hosting import apply, config, growth
+    from rackstream.hosting import apply, config, gpu_changes
     from rackstream.kit.cli.run import Mode, start
 
     file = config.read(path)
     say = partial(click.echo, err=True)
-    if find_gpus or node_files:
-        gpus = asyncio.run(growth.grown(file, node_files, finds=find_gpus, say=say))
+    gpus = None
+    if any(changes.values()):
+        wanted = gpu_changes.GpuChanges(**changes)
+        gpus = asyncio.run(gpu_changes.changed_manifest(file, wanted, say))
         if dry_run:
             say(f"{file.manifest.name} was not changed.")
             return
-        gpu_manifests.write(file.manifest, gpus)
-        file = config.read(path)
-    if file.account == growth.NODE_ACCOUNT and list(file.services) == ["agent"]:
-        say(f"A node sends no transactions. {growth.NODE_STEPS}")
+    if file.is_node:
+        old_agent = None
+        if gpus is not None:
+            gpu_manifests.write(file.manifest, gpus)
+            old_agent = gpus.gpus[0].agent
+        say(f"A node sends no transactions. {gpu_changes.node_steps(old_agent)}")
         return
     if file.platform is None:
         needs = Needs("the owner", has_account=True, check="none")
     else:
         needs = Needs("the owner", has_account=True, check="sources")
-    start(file.connection, Mode(yes, dry_run, is_json), needs, lambda run: apply.apply(run, file))
+    applying = partial(apply.apply, config=file, new_gpus=gpus)
+    start(file.connection, Mode(yes, dry_run, is_json), needs, applying)
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
@@ -383,6 +422,9 @@ def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool)
     if to is not None and to.endswith(".json"):
         to = str(Path(to).resolve())
     file = config.read(path)
+    if file.is_node:
+        replacement.replace_node_key(file, name, Mode(yes, dry_run), click.echo)
+        return
     needs = Needs("the owner", has_account=True)
     key_name = "session" if name == "api" else name
     replacing = partial(replacement.replace_key, name=key_name, to=to)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -32,7 +32,7 @@ from rackstream.fleet.fleet_file import (
 )
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
-from rackstream.kit.units import DOLLARS
+from rackstream.kit.units import DOLLARS, THOUSANDS
 from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat
 from rackstream.redaction import host_of
 from rackstream.settings import (
@@ -47,6 +47,9 @@ from rackstream.settings import (
 from rackstream.types import Address
 
 OWN_PLATFORM: Final = "own"
+
+NODE_ACCOUNT: Final = "keys/agent.json"
+"""The `account` of a node: an additional machine, whose only key is its agent's."""
 
 
 class ServiceKind(NamedTuple):
@@ -125,6 +128,7 @@ class Sale:
     slots: int | None
     reads_images: bool | None = None
     image_tokens: int | None = None
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -174,6 +178,10 @@ class Config:
     def gpus(self) -> GpuSet:
         assert self.listed is not None
         return self.listed
+
+    @property
+    def is_node(self) -> bool:
+        return self.account == NODE_ACCOUNT and list(self.services) == ["agent"]
 
     @property
     def platform_file(self) -> str | None:
@@ -374,7 +382,19 @@ def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | Non
         slots=slots,
         reads_images=reads_images,
         image_tokens=image_tokens,
+        warnings=tuple(_comma_warnings(table)),
     )
+
+
+def _comma_warnings(table: Mapping[str, Any]) -> Iterator[str]:
+    """Warn of a price such as "$1,250", whose comma may be meant as a decimal point."""
+    for key in ("input", "output", "cachedInput"):
+        text = str(table.get(key)).strip()
+        if THOUSANDS.fullmatch(text):
+            yield (
+                f'{key} = "{text}" in [[sell]] is read as {text.replace(",", "")} per million'
+                f' tokens. If the comma is a decimal point, write "{text.replace(",", ".")}"'
+            )
 
 
 def _cached_price(value: object, price: Price) -> int:

@@ -10,7 +10,7 @@ from typing import Any
 from rackstream.chain import deployments
 from rackstream.config_files import read_table
 from rackstream.errors import ConfigurationError, InvalidInput
-from rackstream.hosting.config import OWN_PLATFORM
+from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM
 from rackstream.kit.cli.accounts import address_in
 from rackstream.types import Address
 
@@ -21,6 +21,7 @@ class Identity:
 
     parts: dict[str, object] = field(default_factory=dict)
     damaged: list[Path] = field(default_factory=list)
+    is_node: bool = False
 
     @classmethod
     def of(cls, config: Path, fallback: Path) -> Identity:
@@ -31,6 +32,7 @@ class Identity:
             document = read_table(config)
         else:
             document = read_table(fallback)
+        found.is_node = document.get("account") == NODE_ACCOUNT
         records = str(document.get("platform", OWN_PLATFORM))
         if records == OWN_PLATFORM or "://" in records:
             records = str(deployments.DIRECTORY)
@@ -68,8 +70,10 @@ def require_same_machine(
     cluster or party. Return the folder's files that could not be compared."""
     saved = Identity.of(saved_config, saved_config)
     damaged: list[Path] = []
+    has_node = saved.is_node
     for name in dict.fromkeys([saved_config.name, "rackstream.toml"]):
         present = Identity.of(folder / name, saved_config)
+        has_node |= present.is_node
         damaged += [file for file in present.damaged if file not in damaged]
         for part, here in present.parts.items():
             if part in saved.parts and saved.parts[part] != here:
@@ -79,11 +83,11 @@ def require_same_machine(
                     value=saved.parts[part],
                     limit=here,
                 )
-    # Founders and reporters have no cluster, so only their keys tell them apart.
-    is_undecided = damaged or saved.damaged or saved.parts.get("cluster") == "none"
+    # Founders and reporters have no cluster, and nodes share one. Only their keys tell them apart.
+    is_undecided = has_node or damaged or saved.damaged or saved.parts.get("cluster") == "none"
     own_keys = set(map(address_in, folder.glob("keys/**/*.json")))
     if is_undecided and own_keys and own_keys.isdisjoint(saved_keys):
         raise ConfigurationError(
-            f"{source} belongs to another party. Restore it in an empty folder"
+            f"{source} belongs to another party or node. Restore it in an empty folder"
         )
     return damaged

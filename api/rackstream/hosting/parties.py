@@ -135,9 +135,9 @@ async def operator_steps(run: Run, config: Config) -> list[str]:
         steps.append(f"Send {manifest} to the {party}, who registers the GPUs: `{command}`.")
         if await _may_replace_gpus(platform, config):
             steps.append(
-                f"Caution: {manifest} would replace the GPUs that are registered. To add this"
-                " machine to them instead, run `rackstream apply --add-gpus FILE` with that file on"
-                " the first machine."
+                f"Caution: {manifest} would replace the GPUs that are registered, and may omit"
+                " some of them. If you only want to add this machine, run `rackstream apply"
+                " --add-gpus FILE` with that file on the first machine."
             )
     status = (await platform.cluster(cluster_id)).status
     if status in NOT_LIVE:

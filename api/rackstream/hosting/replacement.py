@@ -11,10 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
+
+import click
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import ClusterShare, InferencePayments, Stablecoin
@@ -27,6 +30,7 @@ from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import coins, price
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import Config, read, variable_of
+from rackstream.hosting.gpu_changes import node_steps
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
@@ -43,7 +47,7 @@ from rackstream.hosting.serve import paused
 from rackstream.keys import refuse_well_known
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.accounts import address_in, find_signer
-from rackstream.kit.cli.run import Run, ask_to_sign
+from rackstream.kit.cli.run import Mode, Run, ask_to_sign
 from rackstream.kit.processes import free_ports
 from rackstream.store.database import Database
 from rackstream.store.voucher_collections import CollectionStore
@@ -86,17 +90,10 @@ _TRANSFER_GAS: Final = 100_000
 
 async def replace_key(run: Run, config: Config, name: str, to: str | None) -> None:
     """Replace the named key. For the owner's key, `to` can name an existing account to use."""
-    known = {"owner", *config.signers}
-    if config.platform is None and "gateway" in known:
-        known.add("session")
-    if name not in known:
+    if name not in _key_names(config):
         raise ConfigurationError(f"{config.path.name} describes no such key", value=name)
     if to is not None:
-        await _require_fit(run, config, find_signer(to).address)
-        # Check the passphrase first: assets sent to a locked account would be lost.
-        keystore = Path(to) if to.endswith(".json") else accounts.keystores().get(to)
-        if keystore:
-            accounts.unlock(to, keystore)
+        await _require_usable_account(run, config, to)
     elif name == "owner" and config.account != _OWN_KEY:
         raise ConfigurationError("the owner is an account of yours: name the new one with --to")
     run.warn(_TERMS[name])
@@ -112,16 +109,55 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
         await _require_fit(run, config, ensure_key(config.keys, f"owner{NEXT}"))
     pause = paused(config) if name in _RESTARTING else nullcontext()
     with pause:
-        if name == "gateway":
-            lost = await _collect(run, config, _COLLECTING_SECONDS)
-            if lost:
-                run.warn(f"warning: {price(lost)} could not be collected")
-        for key in (*_FOLLOWERS.get(name, ()), name):
-            if key in known - {"owner"}:
-                await _renew(run, config, key)
-        if name == "owner":
-            await _hand_over(run, config, to)
+        await _switch(run, config, name, to)
     run.say("The key is replaced. Make a new backup: `rackstream backup`.")
+
+
+def replace_node_key(config: Config, name: str, mode: Mode, say: Callable[[str], None]) -> None:
+    """Give a node's agent a new key. A node has no account that could revoke the old key, so that
+    key counts until the operator has registered the new one."""
+    if name != "agent":
+        raise ConfigurationError("a node has only one key: `rackstream key replace agent`")
+    say(
+        "The old key can sign samples until the operator has registered the new one, and for up to"
+        " two more hours. `serve` then switches keys, which counts as a minute of downtime."
+    )
+    if mode.dry_run:
+        return
+    if not mode.yes:
+        click.confirm("Replace the key?", abort=True, err=True)
+    _create_successor(config, name)
+    # Unlike a key, a GPU names the node however often the key was replaced.
+    say(node_steps(config.gpus.gpus[0].uuid))
+    say("Make a new backup: `rackstream backup`.")
+
+
+def _key_names(config: Config) -> set[str]:
+    names = {"owner", *config.signers}
+    if config.platform is None and "gateway" in names:
+        names.add("session")
+    return names
+
+
+async def _switch(run: Run, config: Config, name: str, to: str | None) -> None:
+    """Rescue what the key holds, and replace it together with the keys that depend on it."""
+    if name == "gateway":
+        lost = await _collect(run, config, _COLLECTING_SECONDS)
+        if lost:
+            run.warn(f"warning: {price(lost)} could not be collected")
+    for key in (*_FOLLOWERS.get(name, ()), name):
+        if key in _key_names(config) - {"owner"}:
+            await _renew(run, config, key)
+    if name == "owner":
+        await _hand_over(run, config, to)
+
+
+async def _require_usable_account(run: Run, config: Config, to: str) -> None:
+    await _require_fit(run, config, find_signer(to).address)
+    # Check the passphrase first: assets sent to a locked account would be lost.
+    keystore = Path(to) if to.endswith(".json") else accounts.keystores().get(to)
+    if keystore:
+        accounts.unlock(to, keystore)
 
 
 async def _require_fit(run: Run, config: Config, new: Address) -> None:
@@ -162,6 +198,11 @@ async def _renew(run: Run, config: Config, name: str) -> None:
         (keys / API_KEY_FILE).unlink(missing_ok=True)
     if name == "admissions":
         programs.token_file(config).unlink(missing_ok=True)
+    _create_successor(config, name)
+
+
+def _create_successor(config: Config, name: str) -> None:
+    keys = config.keys
     has_notice_period = name in ("reporter", "agent") and keystore_of(keys, name).exists()
     new_name = name + NEXT if has_notice_period else name
     retire(keys, new_name)

@@ -34,8 +34,8 @@ from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
 from rackstream.hosting.checks.risks import NO_LOCKS
-from rackstream.hosting.config import OWN_PLATFORM, SERVICES
-from rackstream.hosting.growth import NODE_ACCOUNT, NODE_STEPS
+from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM, SERVICES
+from rackstream.hosting.gpu_changes import node_steps
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.keystores import ensure_key, write_private
 from rackstream.hosting.own_platform import require_test_network
@@ -140,7 +140,9 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
 
     keys = folder / "keys"
     if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
-        raise ConfigurationError(f"{folder / _MANIFEST} is of another set-up: use another folder")
+        raise ConfigurationError(
+            f"{folder / _MANIFEST} belongs to another set-up: use another folder"
+        )
     if answers.party == "node" and found is not None:
         _create_node(path, answers, chain, found=found, say=say)
         return
@@ -221,7 +223,8 @@ def _create_node(
     ]
     write_private(path, "\n".join(lines))
     say(f"Wrote {path.name}, {_MANIFEST} ({counted(len(manifest), 'GPU')}) and the agent's key.")
-    say(NODE_STEPS)
+    say(node_steps())
+    say("If this machine replaces a node, use `--replace-node OLD node.json` instead.")
 
 
 async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None]) -> _Chain:
@@ -283,7 +286,7 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
         if source["source"] != "nvml":
             raise
         raise ConfigurationError(
-            f"NVIDIA's driver is installed, but no GPU can be measured: {error.message}. Mend"
+            f"NVIDIA's driver is installed, but no GPU can be measured: {error.message}. Fix"
             f" that, or {_OTHER_SOURCES}"
         ) from error
     for reason in found.left_out:

@@ -49,6 +49,7 @@ from rackstream.kit.processes import (
 )
 from rackstream.limited_http import LimitedClient
 from rackstream.service.preflight.findings import Finding, bad, good
+from rackstream.types import UINT32_MAX
 
 Say = Callable[[str], None]
 
@@ -320,12 +321,15 @@ async def _submit_manifest(
     config: Config, platform: Platform, submitted: set[bytes], say: Say
 ) -> None:
     """Submit the GPU manifest to the remote reporters once its GPUs are registered on chain."""
-    if config.gpus.root in submitted:
+    spec, _ = await platform.registry.spec_at(config.gpus.cluster_id, UINT32_MAX)
+    if spec.gpu_set_root in submitted:
         return
+    # `apply` may have changed the file since `serve` started.
+    gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
     urls = await parties.reporter_urls(platform, config)
-    if urls and await parties.has_gpus(platform, config):
-        await asyncio.to_thread(gpu_manifests.submit_to_any, urls, config.gpus)
-        submitted.add(config.gpus.root)
+    if urls and gpus.root == spec.gpu_set_root:
+        await asyncio.to_thread(gpu_manifests.submit_to_any, urls, gpus)
+        submitted.add(gpus.root)
         say("The reporters have the list of GPUs.")
 
 

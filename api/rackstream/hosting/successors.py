@@ -7,8 +7,10 @@ anything that the user must still do.
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
@@ -16,7 +18,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.eip712 import reporter_registry_domain
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.reports import possession_message
-from rackstream.errors import ConfigurationError, ContractReverted
+from rackstream.errors import ConfigurationError, ContractReverted, RackstreamError, Unavailable
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.reporters.plans import reporters
 from rackstream.features.reporters.reader import read_operator, read_set
@@ -24,9 +26,10 @@ from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import NEXT, ensure_key, keystore_of, newest_of
 from rackstream.hosting.own_platform import have_dollars
-from rackstream.hosting.parties import have_bond, reporter_set_steps
+from rackstream.hosting.parties import have_bond, reporter_set_steps, reporter_urls
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
+from rackstream.types import Address
 
 
 def ensure_keys(config: Config) -> None:
@@ -157,12 +160,34 @@ async def find_due(config: Config, platform: Platform) -> list[str]:
         if keystore.stem.endswith(NEXT) and signer.address in await platform.oracle.reporters():
             due.append("reporter")
     keystore = keystore_of(config.keys, f"agent{NEXT}")
-    if keystore.exists():
-        gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
-        block = await client.block()
-        epoch = epoch_at(block.time)
-        spec, _ = await platform.registry.spec_at(gpus.cluster_id, epoch)
-        is_in_force = spec.gpu_set_root == gpus.root
-        if is_in_force and address_in(keystore) in {gpu.agent for gpu in gpus}:
-            due.append("agent")
+    if keystore.exists() and address_in(keystore) in await _agents_in_force(config, platform):
+        due.append("agent")
     return due
+
+
+async def _agents_in_force(config: Config, platform: Platform) -> frozenset[Address]:
+    """Return the agents whose samples count now, as far as this machine can tell."""
+    gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
+    epoch = epoch_at((await platform.client.block()).time)
+    spec, _ = await platform.registry.spec_at(gpus.cluster_id, epoch)
+    if spec.gpu_set_root == gpus.root:
+        return frozenset(gpu.agent for gpu in gpus)
+    if not config.is_node:
+        return frozenset()
+    # A node's file lists only its own GPUs. The reporters have the whole manifest.
+    urls = tuple(await reporter_urls(platform, config))
+    return await asyncio.to_thread(
+        _download_agents, urls, gpus.cluster_id, epoch=epoch, root=spec.gpu_set_root
+    )
+
+
+@lru_cache(maxsize=1)
+def _download_agents(
+    urls: tuple[str, ...], cluster_id: int, *, epoch: int, root: bytes
+) -> frozenset[Address]:
+    for url in urls:
+        with suppress(RackstreamError):
+            gpus = gpu_manifests.download(url, cluster_id, epoch)
+            if gpus.root == root:
+                return frozenset(gpu.agent for gpu in gpus)
+    raise Unavailable(f"no reporter has sent the current GPU manifest of cluster {cluster_id}")

@@ -28,7 +28,7 @@ _SECONDS_IN: Final = {
 }
 
 _NUMBER_AND_UNIT: Final = re.compile(r"([-+$\d\s.,_]*+(?:[eE][-+\d_]+)?)(.*)", re.DOTALL)
-_THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
+THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
 
 
 @dataclass(frozen=True)
@@ -50,10 +50,11 @@ class Unit:
         assert match is not None
         number = match[1].strip()
         spelling = "".join(match[2].lower().split())
-        size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
+        singular = spelling.removesuffix("s") or spelling
+        size = self.sizes.get(spelling, self.sizes.get(singular))
         if size is None or not number or ("$" in number and not self.is_money):
             raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
-        if self is DOLLARS and _THOUSANDS.fullmatch(number):
+        if self is DOLLARS and THOUSANDS.fullmatch(number):
             # A single comma is ambiguous in rates. In totals it separates thousands.
             number = number.replace(",", "")
         exact = Fraction(parse_millionths(number, key), UNIT) * size

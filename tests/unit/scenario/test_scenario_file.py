@@ -39,6 +39,7 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
     [
         (("months = 36", "months = 1200"), "months is 1,200, must be 1 to 120"),
         (("months = 36", "months = 3.5"), "months is '3.5', expected a whole number"),
+        (("months = 36", 'months = "12 s"'), "months is '12 s', expected a value such as"),
         (("months = 36", "months = true"), "months is True, expected a value such as"),
         (("months = 36", "month = 36"), "'month' in the scenario: did you mean 'months'?"),
         (("count = 64\n", "count = 2000000\n"), "gpus.count is 2,000,000, must be 1 to 1,000,000"),

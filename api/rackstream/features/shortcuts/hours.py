@@ -183,7 +183,7 @@ class SimulatedAgent:
 
     async def post(self, gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour]) -> None:
         """Post an hour's samples. `hours` is keyed by GPU name; the other GPUs count as down."""
-        batches = list(self._batches(gpus, epoch, hours))
+        batches = list(self._batches(gpus, epoch, hours, Signer(well_known_key(AGENT_INDEX))))
         await move_clock(self._platform, epoch_end(epoch) - _BEFORE_END_SECONDS)
         async with _http_client() as http:
             for batch in batches:
@@ -250,7 +250,7 @@ class SimulatedAgent:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _batches(
-        self, gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour]
+        self, gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour], signer: Signer
     ) -> Iterator[SignedBatch]:
         start_ms, end_ms = epoch_window_ms(epoch)
         samples = [
@@ -264,12 +264,11 @@ class SimulatedAgent:
         for first in range(0, len(samples), _BATCH_SAMPLES):
             portions.append((samples[first : first + _BATCH_SAMPLES], start_ms - 1))
         portions.append(([], end_ms))
-        signer = Signer(well_known_key(AGENT_INDEX))
         domain = agent_domain(self._platform.chain_id, self._platform.oracle.address)
         for sequence, (portion, through_ms) in enumerate(portions, epoch * _SEQUENCES_AN_HOUR):
             batch = SampleBatch.of(
                 cluster_id=gpus.cluster_id,
-                agent=AGENT,
+                agent=signer.address,
                 sequence=sequence,
                 through_ms=through_ms,
                 energy_source=EnergySource.MODELLED,

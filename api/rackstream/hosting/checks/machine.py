@@ -144,7 +144,10 @@ def _gpus(config: Config, answer: Mapping[str, Any]) -> Iterator[Finding]:
         named += problems[:_NAMED_GPUS]
         if more := problems[_NAMED_GPUS:]:
             named.append(f"and {len(more)} more")
-        remedy = "such GPUs count as down: `rackstream agent check` finds the cause"
+        remedy = (
+            "such GPUs count as down: `rackstream agent check` finds the cause. New GPUs are not"
+            " measured until their change takes effect. After replacing a GPU, restart `serve`"
+        )
         yield replace(bad("gpus", "; ".join(named), remedy), extent=extent)
     elif "gpus" not in answer:
         yield noted("gpus", "none was lost since the start of this older agent")

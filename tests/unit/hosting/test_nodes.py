@@ -1,0 +1,128 @@
+"""Nodes of an operator's own cluster, and the backups and keys of every role."""
+
+from contextlib import chdir
+from pathlib import Path
+
+import pytest
+from ape import chain
+
+from rackstream.hosting import config, hardware
+from rackstream.hosting.keystores import ensure_key, newest_of
+from rackstream.kit.cli.accounts import address_in
+from tests.support.hosting import run
+from tests.support.record import Record
+
+JOINING = "--platform ../deployments --reporter http://127.0.0.1:1"
+NODE = f"--as node --cluster 1 {JOINING}"
+
+
+@pytest.fixture
+def install(path, deployer, monkeypatch):
+    """Takes the first machine live. Sets up another one in a subfolder."""
+    monkeypatch.setenv("XDG_DATA_HOME", str(path.parent))
+    deployer.transfer(ensure_key(path.with_name("keys"), "owner"), 10**19)
+    ok("apply")
+
+    def install(name, gpus, role=NODE):
+        async def find(_):
+            return hardware.Hardware(gpus, {"source": "nvml"}, "H100")
+
+        monkeypatch.setattr(hardware, "find", find)
+        ok(f"init --rpc-url {chain.provider.http_uri} {role}", name)
+        return config.read(Path(name, path.name))
+
+    return install
+
+
+def ok(line, folder="."):
+    Path(folder).mkdir(exist_ok=True)
+    with chdir(folder):
+        result = run(line)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def registered(path):
+    """The agent of each GPU in the manifest, which must be the newest one on chain."""
+    file = config.read(path)
+    spec, _ = Record(file.records).read(lambda platform: platform.registry.spec_at(1, 2**32 - 1))
+    assert (spec.gpu_set_root, spec.gpu_count) == (file.gpus.root, len(file.gpus))
+    return {gpu.uuid: gpu.agent for gpu in file.gpus}
+
+
+def test_apply__nodes_added_reinstalled_swapped_and_removed__merges_the_changes(install, path):
+    gpus = {"two": "GPU-b", "three": "GPU-c", "reinstalled": "GPU-b", "swapped": "GPU-d"}
+    agents = {name: install(name, [gpu]).gpus.gpus[0].agent for name, gpu in gpus.items()}
+    first = registered(path)
+
+    assert "pricePaid" in ok("apply --add-gpus two/gpus.json")
+    assert "notice period restarts" in ok("apply --add-gpus three/gpus.json")
+    assert registered(path) == first | {"GPU-b": agents["two"], "GPU-c": agents["three"]}
+
+    remedy = f"apply --replace-node {agents['two']} reinstalled/gpus.json"
+    assert remedy in run("apply --add-gpus reinstalled/gpus.json").output
+    for _ in range(2):
+        ok(f"{remedy} --replace-node GPU-c swapped/gpus.json")
+    assert registered(path) == first | {"GPU-b": agents["reinstalled"], "GPU-d": agents["swapped"]}
+
+    ok("apply --remove-node GPU-b --replace-gpu GPU-d GPU-e")
+    assert registered(path) == first | {"GPU-e": agents["swapped"]}
+    assert "outdated" in ok("apply --add-gpus swapped/gpus.json --dry-run")
+
+
+def test_apply__refused_or_declined__changes_no_file(install, path):
+    install("two", ["GPU-b"])
+    before = path.with_name("gpus.json").read_bytes()
+    assert run("apply --add-gpus two/gpus.json", answer="n").exit_code == 1
+    ok("cluster spec schedule 1 --set tariff=0.5")
+
+    for options, words in {
+        "--add-gpus two/gpus.json": "another change",
+        "--replace-node GPU-x two/gpus.json": "has no node GPU-x",
+        "--replace-node GPU-a two/gpus.json": "all GPUs of this machine",
+        "--replace-gpu GPU-x GPU-y": "not in the manifest",
+        "--remove-gpu GPU-a": "at least one",
+    }.items():
+        assert words in run(f"apply {options}").output
+    assert path.with_name("gpus.json").read_bytes() == before
+
+
+def test_dismiss_operator__own_cluster__takes_the_role_once(install, path):
+    line = f"cluster dismiss-operator 1 --who {ensure_key(path.with_name('keys'), 'owner')}"
+    assert "no longer an operator" in ok(line)
+    assert "nothing sent" in ok(line)
+
+
+@pytest.mark.parametrize(
+    ("role", "key"),
+    [
+        (NODE, "agent"),
+        ("--as operator", "agent"),
+        ("--as founder --url https://invest.example", "keeper"),
+        (f"--as reporter --url https://reporter.example {JOINING}", "reporter"),
+    ],
+    ids=["node", "operator", "founder", "reporter"],
+)
+def test_restore_and_replace__any_role__keep_and_then_change_its_keys(install, deployer, role, key):
+    def keys_in(folder):
+        return {file.name: address_in(file) for file in Path(folder).glob("keys/*.json")}
+
+    file = install("old", ["GPU-b"], role)
+    if not file.is_node:
+        deployer.transfer(ensure_key(file.keys, "owner"), 10**19)
+    if key == "reporter":
+        owner = ensure_key(file.keys, "owner")
+        ok(f"dev mint --to {owner} --dollars 100000 --account keys/owner.json")
+    ok("apply", "old")
+    ok("backup ../old.tar", "old")
+    restore = f"restore {Path('old.tar').resolve()} --password-file {file.keys}/backup.password"
+
+    assert "in an empty folder" in run(restore).output
+    ok(restore, "new")
+    assert keys_in("new") == keys_in("old")
+
+    ok(f"key replace {key}", "new")
+    replaced = address_in(newest_of(Path("new/keys"), key))
+    assert replaced not in keys_in("old").values()
+    ok(restore, "new")
+    assert address_in(newest_of(Path("new/keys"), key)) == replaced
