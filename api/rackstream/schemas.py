@@ -113,4 +113,4 @@ class AnswerBlock(Model):
 
     number: int
     hash: Hash
-    time: int = Field(description="Unix seconds.")
+    time: int = Field(description="The block's time, in Unix seconds.")

@@ -141,9 +141,9 @@ async def test_writing__lock_was_lost_unnoticed__nothing_is_written(connect):
             await connection.execute(text("insert into names values ('during')"))
             await end_lock_session(new)
             await new.lock.hold()
-    with pytest.raises(StoreUnavailable, match="lost its lock"):
+    with pytest.raises(StoreUnavailable, match="lost its database lock"):
         await write(old, "insert into names values ('after')")
-    with pytest.raises(StoreUnavailable, match="lost its lock"):
+    with pytest.raises(StoreUnavailable, match="lost its database lock"):
         await old.commit(INSERT, {"name": "after"})
     assert await names(new) == {"before"}
 

@@ -54,7 +54,9 @@ def _serve(settings: AccessSettings) -> int:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise ConfigurationError(f"another process uses {settings.data_dir}") from None
+            raise ConfigurationError(
+                f"another process uses {settings.data_dir}: stop it, or choose another folder"
+            ) from None
         asyncio.run(_run_until_signal(settings, deployment))
     return 0
 

@@ -52,13 +52,19 @@ class CodeBody(Model):
 
 class ApprovalBody(Model):
     investor_id: str | None = Field(
-        None, pattern="^0x[0-9a-fA-F]{32}$", description="Default: the wallet's investor."
+        None,
+        pattern="^0x[0-9a-fA-F]{32}$",
+        description="The investor's id. Default: the wallet's current investor id.",
     )
-    country: int = Field(ge=1, le=999, description="ISO 3166-1 number.")
+    country: int = Field(
+        ge=1, le=999, description="The investor's country, as a numeric ISO 3166-1 code."
+    )
     investor_class: Literal["retail", "professional", "institution"]
     days: int = Field(365, ge=1, le=3_650)
-    add_wallet: bool = Field(False, description="Allows a further wallet of an investor.")
-    reinstate: bool = Field(False, description="Allows an investor or wallet that was revoked.")
+    add_wallet: bool = Field(False, description="Set this to add a wallet to an existing investor.")
+    reinstate: bool = Field(
+        False, description="Set this to admit an investor or wallet that was revoked."
+    )
 
 
 class ApplicationModel(Model):
@@ -67,10 +73,14 @@ class ApplicationModel(Model):
     wallet: Account
     state: State
     created_at: int
-    reason: str | None = Field(description="Why it failed.")
-    investor_id: str | None = Field(description="As approved; before that, the wallet's investor.")
+    reason: str | None = Field(description="Why the application failed.")
+    investor_id: str | None = Field(
+        description="The approved investor id. Before approval, the wallet's current one."
+    )
     expires_at: int | None
-    is_revoked: bool = Field(description="While pending: whether an approval needs `reinstate`.")
+    is_revoked: bool = Field(
+        description="Whether a pending applicant was revoked, so that approval needs `reinstate`."
+    )
 
 
 class OwnApplication(Model):
@@ -90,7 +100,7 @@ class Terms(Model):
 def _service(request: Request) -> Admissions:
     service: Admissions = request.app.state.service
     if not service.is_started:
-        raise NotStarted("not connected yet")
+        raise NotStarted("the service is not connected yet: try again in a moment")
     return service
 
 
@@ -228,10 +238,10 @@ async def post_rejection(request: Request, code: _Code) -> ApplicationModel:
     return ApplicationModel.from_record(rejected, is_revoked=False)
 
 
-operations.get("/livez", summary="Whether the process lives")(get_livez)
+operations.get("/livez", summary="Liveness")(get_livez)
 
 
-@operations.get("/readyz", summary="Whether the service can admit", responses={503: {}})
+@operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
     service: Admissions = request.app.state.service
     failures = await service.failures()
@@ -240,7 +250,10 @@ async def get_readyz(request: Request) -> Response:
 
 
 @operations.get(
-    "/metrics", summary="Prometheus", responses=documents("text/plain"), response_class=Response
+    "/metrics",
+    summary="Prometheus metrics",
+    responses=documents("text/plain"),
+    response_class=Response,
 )
 async def get_metrics(request: Request) -> Response:
     return Response(request.app.state.service.metrics.text(), media_type=CONTENT_TYPE)

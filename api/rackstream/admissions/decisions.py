@@ -155,7 +155,7 @@ class Decisions:
         known = await identity.attestation_of(application.wallet, block=block.number)
         investor_id = approval.investor_id or (known.investor_id if known else None)
         if investor_id is None:
-            raise Conflict("this wallet is new, so the approval must name its investor")
+            raise Conflict("this wallet is new, so the approval must name its investor id")
         if known and known.investor_id != investor_id:
             raise Conflict(
                 f"this wallet belongs to investor {to_hex(known.investor_id)} permanently"

@@ -85,7 +85,9 @@ class SignIn:
             wish, message = self._open.pop(nonce)
             message.verify(to_hex(signature))
         except (KeyError, siwe.ExpiredMessage):
-            raise NotAuthorised("this message is used or too old: sign a new one") from None
+            raise NotAuthorised(
+                "this message was already used, or is too old: sign a new one"
+            ) from None
         except siwe.InvalidSignature:
             if not await self._is_by_contract(wish.wallet, message.prepare_message(), signature):
                 raise BadSignature(f"{wish.wallet} has not signed this message") from None

@@ -416,7 +416,7 @@ def _trace_source(settings: AgentSettings, after_ms: int | None) -> TraceSource:
         layout = Layout.parse(settings.trace_layout, "RACKSTREAM_AGENT_TRACE_LAYOUT")
         trace = load_trace(settings.trace, layout)
     else:
-        raise ConfigurationError("the source trace requires a file: set RACKSTREAM_AGENT_TRACE")
+        raise ConfigurationError("the source `trace` requires a file: set RACKSTREAM_AGENT_TRACE")
     # A generated trace has no time of its own.
     is_live = settings.source is SourceKind.SELF_MADE and settings.anchor_ms is None
     replay = Replay(

@@ -48,7 +48,7 @@ def listed_in(path: Path) -> list[str]:
     others = [name for name in names if not name.startswith("GPU-")]
     if 0 < len(others) < len(names):
         raise InvalidInput(
-            f"{path} has UUIDs of NVIDIA's GPUs, but {others[0]!r} is none: remove it or put #"
+            f"{path} has NVIDIA UUIDs, but {others[0]!r} is not one: remove it or put #"
             " before it. Serial numbers need a list of their own, with --add",
             value=others[0],
         )

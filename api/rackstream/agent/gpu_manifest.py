@@ -94,7 +94,7 @@ def write(arguments: Namespace, uuids: list[str]) -> str:
         existing = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
         if existing.cluster_id != arguments.cluster:
             raise Incoherent(
-                f"{path} is of cluster {existing.cluster_id}, not {arguments.cluster}",
+                f"{path} belongs to cluster {existing.cluster_id}, not {arguments.cluster}",
                 value=arguments.cluster,
                 limit=existing.cluster_id,
             )

@@ -58,7 +58,7 @@ def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Select
     content = archive.read(name) or b""
     found, _ = _decoded(name, content)
     if found.to_packed() != b"".join(part.to_packed() for part in parts):
-        raise ArchiveDamaged(name, "it has other batches than were written")
+        raise ArchiveDamaged(name, "its batches differ from those that were written")
     return sha256(content).digest()
 
 

@@ -74,7 +74,7 @@ class ContractAccounts:
         Raises Unavailable, or Busy if too many checks are in progress.
         """
         if self._asked >= _MAX_ASKED:
-            raise Busy("too many contract accounts are being asked: try again soon")
+            raise Busy("too many smart wallet signatures are being checked: try again soon")
         padding = bytes(-len(signature) % 32)
         arguments = digest + word(64) + word(len(signature)) + signature + padding
         self._asked += 1

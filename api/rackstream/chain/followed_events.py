@@ -190,9 +190,7 @@ class FollowedBook(Generic[_Book]):
         try:
             return await self._at(block)
         except KeyError as error:
-            raise ChainError(
-                "the node leaves out events that others refer to; try another"
-            ) from error
+            raise ChainError("the node leaves out events: try another RPC node") from error
 
     async def _at(self, block: int) -> _Book:
         async with self._turn:

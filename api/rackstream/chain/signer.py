@@ -388,7 +388,10 @@ async def send_plan(
     while True:
         current = plan if isinstance(plan, Plan) else await plan()
         if any(step == done for step in current.steps for done, _ in sent.mined):
-            raise ChainError("a mined transaction is planned again; nothing more was sent")
+            raise ChainError(
+                "a transaction was mined, but is planned again. Nothing more was sent: check"
+                " that the node is up to date"
+            )
         if not current.is_independent:
             await simulate(platform, current.steps, signer.address)
         _require_no_repeat(platform, current, signer)

@@ -208,13 +208,15 @@ def require_signed(transaction: Transaction, raw: bytes, sender: Address) -> Sig
     expected = rlp.decode(rlp.encode(transaction._fields()))
     for name, got, wanted in zip(_FIELDS, fields, expected, strict=False):
         if got != wanted:
-            raise Incoherent(f"{name} is not the requested one", value=name)
+            raise Incoherent(
+                f"the signed transaction's {name} is not the requested one", value=name
+            )
     parity, r, s = fields[len(_FIELDS) :]
     if not all(isinstance(part, bytes) and len(part) <= 32 for part in (parity, r, s)):
         raise Malformed("transaction", to_hex(raw), "a signature of three integers")
     y_parity = int.from_bytes(parity, "big")
     if y_parity > 1:
-        raise BadSignature(f"the parity is {y_parity}, must be 0 or 1", value=y_parity)
+        raise BadSignature(f"the signature's parity is {y_parity}, must be 0 or 1", value=y_parity)
     signature = Signature(r.rjust(32, b"\0") + s.rjust(32, b"\0") + bytes([27 + y_parity]))
     require_signer(transaction.digest, signature, sender)
     signed = transaction.signed(signature)

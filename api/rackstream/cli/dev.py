@@ -55,7 +55,9 @@ def export_abis(check: bool, release: str | None) -> None:
     releases never change.
     """
     if find_spec("ape") is None:
-        raise click.ClickException("this compiles the contracts, so it needs a checkout")
+        raise click.ClickException(
+            "this compiles the contracts, so it needs a checkout of the repository"
+        )
     from rackstream.chain import contract_releases
     from rackstream.deployment import contract_build
     from rackstream.deployment.artifacts import compiled, is_fresh

@@ -240,7 +240,7 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
 
 
 async def _likely_kind(ask: Ask, model: str, *, is_known_software: bool) -> Kind:
-    """Probe a model's kind. In doubt it is chat, and the gateway's health checks decide later."""
+    """Probe a model's kind. The default is chat, and the gateway's health checks decide later."""
     kind = await probe_kind(ask, model)
     if kind is Kind.OTHER and not is_known_software:
         objects_to_probe = await probe_status(ask, Kind.CHAT, model) in INVALID_REQUEST

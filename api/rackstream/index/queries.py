@@ -185,7 +185,7 @@ class IndexQueries:
 
     def _require_open(self) -> None:
         if not self._is_open():
-            raise NotStarted("the index is not open yet")
+            raise NotStarted("the index is not open yet: try again in a moment")
 
     async def position(self) -> IndexedBlock:
         async with self._snapshot() as index:

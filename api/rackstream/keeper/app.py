@@ -32,10 +32,10 @@ def create_app(keeper: Keeper) -> FastAPI:
     return app
 
 
-operations.get("/livez", summary="Whether the process lives")(get_livez)
+operations.get("/livez", summary="Liveness")(get_livez)
 
 
-@operations.get("/readyz", summary="Whether the keeper can work", responses={503: {}})
+@operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
     """Returns 200 if the database, chain and disk work and the account can pay for gas. Otherwise
     returns 503 with the reasons. `warnings` lists problems with loans, consents and leases, which
@@ -54,7 +54,10 @@ async def get_readyz(request: Request) -> Response:
 
 
 @operations.get(
-    "/metrics", summary="Prometheus", responses=documents("text/plain"), response_class=Response
+    "/metrics",
+    summary="Prometheus metrics",
+    responses=documents("text/plain"),
+    response_class=Response,
 )
 async def get_metrics(request: Request) -> Response:
     keeper: Keeper = request.app.state.keeper

@@ -152,7 +152,7 @@ class Turns:
     async def take(self) -> AsyncIterator[None]:
         """Wait for a turn. Raises Busy if too many are waiting already."""
         if self._present >= self._limit:
-            raise Busy("too many others are waiting: try again soon", limit=self._limit)
+            raise Busy("too many requests are waiting: try again soon", limit=self._limit)
         self._present += 1
         try:
             async with self._places:

@@ -30,7 +30,7 @@ async def find_contract(
         found = (await vehicle_of(platform, cluster)).address
     elif name in PER_CLUSTER:
         needed = "the cluster" if name in (SHARE, "Vehicle") else "its address"
-        raise InvalidInput(f"each cluster has its own {name}: name {needed}", value=name)
+        raise InvalidInput(f"each cluster has its own {name}: pass {needed}", value=name)
     else:
         known = ", ".join(sorted({"Stablecoin", *platform.deployment.contracts, *PER_CLUSTER}))
         raise NotFound(f"this deployment has no contract {name!r}. It has {known}", value=name)

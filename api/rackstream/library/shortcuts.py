@@ -148,7 +148,7 @@ class ShortcutVerbs:
         names = cluster_id if is_list(cluster_id) else [cluster_id]
         numbers = [self._runner.cluster_id(name) for name in names]
         if not numbers or len(set(numbers)) != len(numbers):
-            raise InvalidInput("name at least one cluster, and each only once", value=numbers)
+            raise InvalidInput("give at least one cluster, and list each only once", value=numbers)
         arguments = {
             "uptime": uptime,
             "utilisation": utilisation,
@@ -230,5 +230,5 @@ class ShortcutVerbs:
 
 def _either(utilisation: object, utilization: object) -> object:
     if utilisation is not None and utilization is not None:
-        raise InvalidInput("give either utilisation or utilization")
+        raise InvalidInput("give either utilisation or utilization, not both")
     return utilization if utilisation is None else utilisation

@@ -146,7 +146,7 @@ def percentage(name: str, value: object) -> str:
 
 
 def quantity(name: str, value: object, maximum: int = 10**9) -> Fraction:
-    """Convert a number that is no money, such as watts. Raises Malformed."""
+    """Convert a non-monetary number, such as watts. Raises Malformed."""
     expected = f"a number from 0 to {maximum:,}"
     try:
         # Twelve digits drop a float's noise, so that 0.1 * 7 becomes exactly seven tenths.

@@ -122,7 +122,7 @@ def _relay(reporter: str, address: str) -> int:
     if not host or not port.isdecimal() or int(port) > 65_535:
         raise ConfigurationError(f"--listen is {address!r}, expected HOST:PORT")
     if not reporter.startswith(("http://", "https://")):
-        raise ConfigurationError("--to is not an http or https URL")
+        raise ConfigurationError("--to is not an http or https URL: give the URL of a reporter")
     with listen(host.strip("[]"), int(port)) as listening:
         relay = Relay(reporter)
         return serve(create_relay_app(relay), listening, relay.run)

@@ -77,7 +77,7 @@ class Relay:
     @contextmanager
     def _waiting(self, body: bytes) -> Iterator[None]:
         if self._waiting_bytes + len(body) > MAX_WAITING_BYTES:
-            raise Overloaded("bytes of batches wait", self._waiting_bytes, MAX_WAITING_BYTES)
+            raise Overloaded("bytes of batches are queued", self._waiting_bytes, MAX_WAITING_BYTES)
         self._waiting_bytes += len(body)
         try:
             yield
@@ -133,7 +133,7 @@ class Relay:
             return [RelayedResponse(response.status_code, response.content)] * len(bodies)
         lines = response.raise_for_status().content.splitlines()
         if len(lines) != len(bodies):
-            raise ValueError(f"{len(lines)} answers to {len(bodies)} batches")
+            raise ValueError(f"the reporter sent {len(lines)} answers to {len(bodies)} batches")
         return [RelayedResponse(HTTPStatus(json.loads(line)["status"]), line) for line in lines]
 
     def _unavailable(self, reason: str) -> UpstreamUnavailable:

@@ -216,7 +216,8 @@ def _if_milliseconds(table: GpuRows) -> str:
 def _check_length(interval_ms: int, samples: int, advice: str) -> None:
     if interval_ms > MAX_INTERVAL_MS:
         raise TableRefused(
-            f"the most common gap is {interval_ms} ms, at most {MAX_INTERVAL_MS} is allowed."
+            f"the most common gap between samples is {interval_ms} ms, at most {MAX_INTERVAL_MS}"
+            f" is allowed."
             f"{advice}",
             value=interval_ms,
             limit=MAX_INTERVAL_MS,

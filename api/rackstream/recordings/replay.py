@@ -172,7 +172,8 @@ def gpu_set_of_trace(
     """
     if not 1 <= len(agents) <= len(trace.series):
         raise InvalidInput(
-            f"{len(agents)} agents for {len(trace.series)} containers",
+            f"there are {len(agents)} agents for {len(trace.series)} containers: each agent needs"
+            " at least one container",
             value=len(agents),
             limit=len(trace.series),
         )

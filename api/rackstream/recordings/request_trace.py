@@ -190,7 +190,8 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
     if_milliseconds = f" If the times are milliseconds, {remedy}." if remedy else ""
     if span > MAX_SPAN_US:
         raise TableRefused(
-            f"it spans {span // _MILLION} seconds, at most {MAX_SPAN_US // _MILLION} are allowed:"
+            f"the trace spans {span // _MILLION} seconds, at most {MAX_SPAN_US // _MILLION} are"
+            f" allowed:"
             f" split the file.{if_milliseconds}",
             value=span,
             limit=MAX_SPAN_US,

@@ -151,7 +151,7 @@ class Paymaster:
         if not is_planned or str(operation.get("sender")).lower() != wallet.lower():
             raise NotAuthorised("the platform pays only for the calls that its page has planned")
         if self._allowance.wait_seconds(wallet):
-            raise Busy("this wallet asks too often: try again in a moment")
+            raise Busy("this wallet has made too many requests: try again in a moment")
         self._allowance.use(wallet)
         if not await self._platform.identity.can_receive(wallet):
             raise NotAuthorised("the platform pays only for admitted wallets")

@@ -239,7 +239,7 @@ class AgentSettings(DirectorySettings, KeySettings):
         for number, url in enumerate(value, start=1):
             # The error does not contain the URL, because it can have a key.
             if not url.startswith(("http://", "https://")):
-                raise ValueError(f"number {number} is not an http or https URL")
+                raise ValueError(f"entry {number} is not an http or https URL")
         if len(set(value)) < len(value):
             raise ValueError("the list contains a reporter twice")
         return value
@@ -255,7 +255,7 @@ class AgentSettings(DirectorySettings, KeySettings):
                 "the chain's clock needs a single RPC URL: set RACKSTREAM_AGENT_RPC_URL"
             )
         if self.source is SourceKind.TRACE and self.trace is None:
-            raise ValueError("the source trace requires a file: set RACKSTREAM_AGENT_TRACE")
+            raise ValueError("the source `trace` requires a file: set RACKSTREAM_AGENT_TRACE")
         urls = self.exporter_urls
         if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
             raise ValueError("an exporter's URL must start with http:// or https://")
@@ -264,7 +264,10 @@ class AgentSettings(DirectorySettings, KeySettings):
                 f"partition {self.partition} must be less than partitions ({self.partitions})"
             )
         if self.idle_watts > self.peak_watts:
-            raise ValueError(f"idle {self.idle_watts} W is above peak {self.peak_watts} W")
+            raise ValueError(
+                f"the idle power of {self.idle_watts} W is above the peak power of"
+                f" {self.peak_watts} W"
+            )
         return self
 
     @model_validator(mode="after")
@@ -273,11 +276,11 @@ class AgentSettings(DirectorySettings, KeySettings):
             return self
         if not self.gpus or self.port is None:
             raise ValueError(
-                "the source push needs RACKSTREAM_AGENT_GPUS and RACKSTREAM_AGENT_PORT"
+                "the source `push` needs RACKSTREAM_AGENT_GPUS and RACKSTREAM_AGENT_PORT"
             )
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(
-                "holders pay for the posted watts, so the source push needs a token: set"
+                "holders pay for the posted watts, so the source `push` needs a token: set"
                 " RACKSTREAM_AGENT_PUSH_TOKEN_FILE"
             )
         return self

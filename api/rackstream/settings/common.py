@@ -76,7 +76,7 @@ def _nodes(value: Any) -> Any:
     for number, url in enumerate(urls, start=1):
         # The error does not contain the URL, because its path is often an API key.
         if not url.startswith(("http://", "https://")):
-            raise ValueError(f"number {number} is not an http or https URL")
+            raise ValueError(f"entry {number} is not an http or https URL")
     return urls
 
 

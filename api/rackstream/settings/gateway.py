@@ -164,7 +164,9 @@ class GatewaySettings(BookkeepingSettings):
     @model_validator(mode="after")
     def _peers_share_a_database(self) -> Self:
         if self.peer_url is not None and self.database_url is None:
-            raise ValueError("PEER_URL needs DATABASE_URL, the database of all processes")
+            raise ValueError(
+                "PEER_URL needs DATABASE_URL, the database that all gateway processes share"
+            )
         return self
 
     @field_validator("payees", mode="before")

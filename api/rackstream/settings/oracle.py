@@ -192,7 +192,7 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
         for number, part in enumerate(comma_separated(value), start=1):
             account, separator, url = part.partition("=")
             if not separator or not url.startswith(("http://", "https://")):
-                raise ValueError(f"number {number} is not 0xAddress=http://host:port")
+                raise ValueError(f"entry {number} is not 0xAddress=http://host:port")
             try:
                 address = parse_address(account.strip(), "peers")
             except Malformed as error:

@@ -281,7 +281,10 @@ class SharedLock(DatabaseLock):
         if self.is_registered and not await connection.scalar(
             "select true from processes where id = %s", self.process_id
         ):
-            raise Conflict("this process was absent too long, and others took over its payers")
+            raise Conflict(
+                "this gateway process was unresponsive for too long, and others took over its"
+                " payers"
+            )
         await super()._take_over(connection)
 
 
@@ -300,7 +303,7 @@ async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
 
 async def _require_admitted(admission: psycopg.AsyncCursor[tuple[object, ...]]) -> None:
     if await admission.fetchone() != (False,):
-        raise StoreUnavailable("this process has lost its lock")
+        raise StoreUnavailable("this process has lost its database lock")
 
 
 async def _fence(connection: WatchedConnection, writers: tuple[int, int]) -> None:

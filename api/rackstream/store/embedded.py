@@ -149,7 +149,9 @@ class EmbeddedPostgres:
         programs.start_server(self.data_dir, shlex.join(options))
         server = self._attach(programs)
         if server is None:
-            raise ConfigurationError(f"PostgreSQL ended at once: see {self.data_dir / 'log'}")
+            raise ConfigurationError(
+                f"PostgreSQL exited right after it started: see {self.data_dir / 'log'}"
+            )
         return server
 
     def _attach(self, programs: Programs) -> _Server | None:

@@ -129,7 +129,7 @@ def test_statement__of_the_registered_owner__is_served_and_a_false_one_prevents_
         shop.fleet.write_text(json.dumps(json.loads(fleet) | {"statements": [other]}))
         gateway.launch()
         until(lambda: not gateway.is_alive, "the end")
-        assert "registered is 0x0000" in gateway.log()
+        assert "registered hash is 0x0000" in gateway.log()
     finally:
         gateway.stop()
         shop.fleet.write_text(fleet)

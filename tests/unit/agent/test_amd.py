@@ -39,7 +39,7 @@ def test_parse_amd__unhealthy_gpu_or_none_of_its_activity__is_missing():
 
 
 def test_parse_amd__no_gpu__is_unavailable():
-    with pytest.raises(SourceUnavailable, match="no GPU has gpu_gfx_activity"):
+    with pytest.raises(SourceUnavailable, match="no GPU has the metric gpu_gfx_activity"):
         parse_amd("go_threads 5\n")
 
 

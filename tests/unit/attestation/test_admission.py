@@ -88,13 +88,13 @@ GOOD = PROOF.reports[0].evidence
 @pytest.mark.parametrize(
     ("name", "evidence", "reason"),
     [
-        (NAME, evidence_for(epoch=99), "it answers the nonce"),
-        (NAME, evidence_for(cluster_id=2), "it answers the nonce"),
-        (NAME, evidence_for(family="GH100"), "its chip is a GH100, the cluster promises GB100"),
-        (NAME, evidence_for(name=OTHER), "the report is of another chip"),
+        (NAME, evidence_for(epoch=99), "the report answers the nonce"),
+        (NAME, evidence_for(cluster_id=2), "the report answers the nonce"),
+        (NAME, evidence_for(family="GH100"), "the chip is a GH100, but the cluster promises GB100"),
+        (NAME, evidence_for(name=OTHER), "the report comes from another chip"),
         (NAME, GOOD._replace(report=GOOD.report[:-1]), "the report has"),
-        (NAME, GOOD._replace(certificates=GOOD.certificates[1:]), "it has 4 certificates"),
-        ("GPU-a", GOOD, "its name in the manifest has no PDI"),
+        (NAME, GOOD._replace(certificates=GOOD.certificates[1:]), "the report has 4 certificates"),
+        ("GPU-a", GOOD, "the GPU's name in the manifest has no PDI"),
     ],
 )
 def test_judge__one_bad_report__leaves_only_its_gpu_unproven(name, evidence, reason):

@@ -130,7 +130,7 @@ def test_require_signed__s_in_the_upper_half__refused():
     raw = signed_by_eth_account()
     v, _, s = rlp.decode(raw[1:])[-3:]
     mirrored = (SECP256K1_ORDER - int.from_bytes(s)).to_bytes(32)
-    with pytest.raises(BadSignature, match="upper half"):
+    with pytest.raises(BadSignature, match="high s"):
         require_signed(REQUESTED, with_signature(raw, v=b"" if v else b"\x01", s=mirrored), SENDER)
 
 

@@ -334,7 +334,7 @@ def test_interval__repeated_samples_with_a_late_one__cover_the_time_until_it():
 
 
 def test_interval__more_than_a_day__is_refused():
-    with pytest.raises(TableRefused, match="gap is 86401000 ms, at most 86400000"):
+    with pytest.raises(TableRefused, match="samples is 86401000 ms, at most 86400000"):
         trace_of(*regular("a", 86_401, 3))
 
 

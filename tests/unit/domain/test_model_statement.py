@@ -70,7 +70,7 @@ def test_verify__any_field_changed__is_refused(changes):
 def test_verify__other_owner_or_weights_than_registered__is_refused():
     with pytest.raises(Incoherent, match="the model's owner is"):
         SIGNED.verify(DOMAIN, DOMAIN.verifying_contract, WEIGHTS)
-    with pytest.raises(Incoherent, match="registered is 0x0000"):
+    with pytest.raises(Incoherent, match="registered hash is 0x0000"):
         SIGNED.verify(DOMAIN, OWNER.address, ZERO_DIGEST)
 
 

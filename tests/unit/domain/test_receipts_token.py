@@ -31,7 +31,7 @@ def test_parse__token_of_a_contract_account__has_its_whole_signature(size):
 
 def test_parse__long_signature_of_a_session_key__is_refused():
     token = ReceiptsToken(PAYER.address, KEY.address, NOW + 60, b"\x07" * 66)
-    with pytest.raises(BadApiKey, match="base64url of 110 bytes"):
+    with pytest.raises(BadApiKey, match="110 bytes in base64url"):
         ReceiptsToken.parse(token.text())
 
 
@@ -39,7 +39,7 @@ def test_parse__long_signature_of_a_session_key__is_refused():
     "text", ["", "rr_", "rk_" + TOKEN.text()[3:], TOKEN.text()[:-2], "rr_ä"], ids=range(5)
 )
 def test_parse__wrong_format__is_refused_without_quoting_it(text):
-    with pytest.raises(BadApiKey, match="base64url of 110 bytes"):
+    with pytest.raises(BadApiKey, match="110 bytes in base64url"):
         ReceiptsToken.parse(text)
 
 

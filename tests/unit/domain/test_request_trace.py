@@ -146,7 +146,7 @@ def test_read_llm_trace__whole_numbers__are_read_as_spreadsheets_show_them(token
         ([HEADER], 2, "no row of data"),
         (["TIMESTAMP,ContextTokens\n"], 1, "output is missing"),
         (["TIMESTAMP,TIMESTAMP,ContextTokens,GeneratedTokens\n"], 1, "time occurs 2 times"),
-        ([HEADER, "2023-01-01 00:00:00,1,1\n", "2023-02-01 00:00:01,1,1\n"], None, "it spans"),
+        ([HEADER, "2023-01-01 00:00:00,1,1\n", "2023-02-01 00:00:01,1,1\n"], None, "trace spans"),
     ],
 )
 def test_read_llm_trace__not_a_trace__is_refused(lines, row, rule):

@@ -41,7 +41,7 @@ def test_recover__upper_half_s__is_refused():
     signature = Signer(b"\x01" * 32).sign(DIGEST)
     flipped = ORDER - int.from_bytes(signature[32:64], "big")
     other = signature[:32] + flipped.to_bytes(32, "big") + bytes([55 - signature[64]])
-    with pytest.raises(BadSignature, match="upper half"):
+    with pytest.raises(BadSignature, match="high s"):
         recover(DIGEST, other)
 
 

@@ -163,7 +163,7 @@ async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archi
 
     overtaken = await close()
     await site.run()
-    with pytest.raises(Unavailable, match="have left the database"):
+    with pytest.raises(Unavailable, match="removed from the database"):
         await site.closed.add(CLUSTER, EPOCH, overtaken)
     await site.closed.add(CLUSTER, EPOCH, await close())
     roots = await site.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, overtaken[SHARD].root)

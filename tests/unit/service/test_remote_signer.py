@@ -184,7 +184,7 @@ async def test_sign__v_is_0_or_27_based__returns_27_or_28(relay, signer, offset)
     [
         (to_hex(OTHER.sign(MESSAGE.digest)), f"signed by {OTHER.address}"),
         (to_hex(KEY.sign(REPORT.root)), "signed by"),
-        (to_hex(malleated(KEY.sign(MESSAGE.digest))), "upper half"),
+        (to_hex(malleated(KEY.sign(MESSAGE.digest))), "high s"),
         (to_hex(KEY.sign(MESSAGE.digest)[:64] + b"\x1d"), "v is 29"),
         (to_hex(KEY.sign(MESSAGE.digest)[:64]), "130 hex digits"),
         (to_hex(bytes(65)), "signature"),

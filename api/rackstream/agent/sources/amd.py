@@ -60,7 +60,7 @@ def parse_amd(text: str) -> Readings:
             power = _highest(devices, AMD_POWER) or _highest(devices, AMD_AVERAGE_POWER)
             readings.append(Reading(name, busy, _highest(devices, AMD_ENERGY), power, 0))
     if not readings:
-        raise SourceUnavailable("; ".join(missing) or f"no GPU has {AMD_BUSY}")
+        raise SourceUnavailable("; ".join(missing) or f"no GPU has the metric {AMD_BUSY}")
     return Readings(tuple(readings), tuple(missing))
 
 

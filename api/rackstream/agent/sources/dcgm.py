@@ -109,5 +109,5 @@ def readings_of(metrics: list[Metric], missing: list[str]) -> Readings:
         else:
             missing.append(f"GPU {uuid} has neither {BUSY} nor {ENGINE}")
     if not readings:
-        raise SourceUnavailable("; ".join(missing) or f"no GPU has {BUSY} or {ENGINE}")
+        raise SourceUnavailable("; ".join(missing) or f"no GPU has the metric {BUSY} or {ENGINE}")
     return Readings(tuple(readings), tuple(missing))

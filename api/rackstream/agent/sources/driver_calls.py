@@ -34,7 +34,7 @@ class DriverCalls(Generic[T]):
     async def run(self, call: Callable[[], T], seconds: float) -> T:
         """Run `call` in a thread, and return its result. Raises its exception, or CallHangs."""
         if self.hangs:
-            raise CallHangs("an earlier call of the driver has not returned")
+            raise CallHangs("an earlier call to the GPU driver has not returned")
         running = self._running = Future[T]()
         # A running future cannot be cancelled, so the thread can always store its result.
         running.set_running_or_notify_cancel()

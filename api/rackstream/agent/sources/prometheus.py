@@ -71,7 +71,7 @@ class PrometheusMeter(ExporterMeter):
         """Return the time on Prometheus's own clock, and each GPU's series."""
         clock = await self._query("vector(time())")
         if not clock:
-            raise SourceUnavailable(f"{self._server.name} does not tell its time")
+            raise SourceUnavailable(f"{self._server.name} did not return its current time")
         wanted = self._server.select("", name_matcher(dcgm.METRICS))
         by_gpu = defaultdict(list)
         for series in await self._query(f"{wanted}[{_WINDOW_AGES * self._max_age_seconds}s]"):

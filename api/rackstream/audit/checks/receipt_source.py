@@ -111,7 +111,7 @@ class ReceiptSource:
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
         """Ask the gateway at `url` for its account, and set `found[account]` to `url`."""
-        reason = "no answer names a gateway's account"
+        reason = "no response contains the gateway's address"
         for path in ACCOUNT_PATHS:
             try:
                 answer = await self._get(url + path)

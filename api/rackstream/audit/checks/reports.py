@@ -244,7 +244,9 @@ class ReportCheck:
         cluster_id = figures.cluster_id
         try:
             if hour is None:
-                raise NotFound("the reporter does not name its samples", value=cluster_id)
+                raise NotFound(
+                    "the reporter does not list the samples behind this report", value=cluster_id
+                )
             computed = await self._recompute(cluster_id, posted.epoch, hour)
         except (NotFound, InvalidInput) as error:
             return [_unchecked(posted, cluster_id, error.message)], None

@@ -97,11 +97,11 @@ class ProofCheck:
             cluster_id = proof.cluster_id
             epoch = proof.epoch
             if not 0 < await self._first_epoch(cluster_id) <= epoch <= latest:
-                raise Incoherent("the hour is not measured")
+                raise Incoherent("the cluster was not measured in this hour")
             spec, _ = await self._history.spec(cluster_id, epoch)
             family = required_family(spec.gpu_model, self._schedule, epoch)
             if family is None:
-                raise Incoherent("the hour is not attested")
+                raise Incoherent("the cluster needed no hardware proofs in this hour")
             reporter_sets = await self._history.reporter_sets(epoch, self._set_id)
             proof.check_challenges(self._domain, reporter_sets)
             reports = own_reports(proof, await self._roster_at(cluster_id, epoch))

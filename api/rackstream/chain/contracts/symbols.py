@@ -46,7 +46,9 @@ def cluster_with_symbol(symbols: Mapping[str, list[int]], symbol: str, lister: s
     """
     found = symbols.get(symbol.casefold())
     if not found:
-        raise NotFound(f"no cluster has the symbol {symbol!r}: {lister} lists all", value=symbol)
+        raise NotFound(
+            f"no cluster has the symbol {symbol!r}: {lister} lists all clusters", value=symbol
+        )
     if len(found) > 1:
         message = f"the clusters {found} have the symbol {symbol!r}: use an id"
         raise InvalidInput(message, value=symbol)

@@ -89,7 +89,8 @@ class LeaseBook:
         found = [posted for key, posted in self.offers.items() if key.hex().startswith(digits)]
         if len(digits) < OFFER_ID_DIGITS or len(found) != 1:
             raise NotFound(
-                f"{id_start!r} does not name one offer: use at least {OFFER_ID_DIGITS} digits of an"
+                f"{id_start!r} does not match exactly one offer: use at least {OFFER_ID_DIGITS}"
+                f" digits of an"
                 " id that `rackstream lease list` shows",
                 value=id_start,
                 limit=OFFER_ID_DIGITS,

@@ -128,7 +128,9 @@ class Directory:
         service = announcement.service
         signer = announcement.signer
         if not self._is_signed(announcement):
-            raise BadSignature(f"{signer} has not signed this for this platform", value=signer)
+            raise BadSignature(
+                f"{signer} has not signed this announcement for this platform", value=signer
+            )
         if not await self._with_role(service, [announcement]):
             raise NotAuthorised(f"{signer} may not announce this {service} URL", value=signer)
         if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:

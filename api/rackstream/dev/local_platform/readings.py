@@ -30,8 +30,8 @@ class ReportedHour(Model):
     """The hour that a post covered. It is on chain."""
 
     gpus: int = Field(description="The number of GPUs that had a reading.")
-    epoch: int = Field(description="Hours since 1970.")
-    hour: str = Field(description="Its start.")
+    epoch: int = Field(description="The reported hour, in hours since 1970.")
+    hour: str = Field(description="The start of the reported hour, in UTC.")
     warnings: list[str]
 
 

@@ -129,7 +129,7 @@ def judge(
         refusal = ""
         try:
             if not pdi:
-                raise ReportRefused("its name in the manifest has no PDI")
+                raise ReportRefused("the GPU's name in the manifest has no PDI (chip id)")
             digest = chain_digest(evidence)
             chip = certified.get(digest)
             if chip is None:
@@ -137,9 +137,11 @@ def judge(
                     evidence.certificates, roots_of(domain.chain_id)
                 )
             if chip.pdi != pdi:
-                raise ReportRefused(f"the report is of another chip, {chip.pdi}")
+                raise ReportRefused(f"the report comes from another chip, {chip.pdi}")
             if chip.family != family:
-                raise ReportRefused(f"its chip is a {chip.family}, the cluster promises {family}")
+                raise ReportRefused(
+                    f"the chip is a {chip.family}, but the cluster promises {family}"
+                )
             check_report(evidence.report, nonce, chip.key)
         except ReportRefused as error:
             refusal = error.message

@@ -50,7 +50,7 @@ def parse_entry(entry: object) -> Evidence:
 def _field(entry: object, name: str) -> bytes:
     text = entry.get(name) if isinstance(entry, dict) else None
     if not isinstance(text, str):
-        raise ReportRefused(f"it has no text in the field {name!r}")
+        raise ReportRefused(f"the evidence has no text in the field {name!r}")
     try:
         return b64decode("".join(text.split()), validate=True)
     except ValueError:

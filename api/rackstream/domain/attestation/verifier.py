@@ -108,7 +108,7 @@ def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) ->
     """Verify the certificates (steps 1 and 2 in the module's docstring). Raises ReportRefused."""
     if len(certificates) != CERTIFICATES:
         raise ReportRefused(
-            f"it has {len(certificates)} certificates, expected {CERTIFICATES}",
+            f"the report has {len(certificates)} certificates, expected {CERTIFICATES}",
             value=len(certificates),
             limit=CERTIFICATES,
         )
@@ -124,7 +124,7 @@ def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
     """Verify the report with a `Chip`'s key (steps 3 and 4). Raises ReportRefused."""
     if (signed_nonce := nonce_of(report)) != nonce:
         raise ReportRefused(
-            f"it answers the nonce {signed_nonce.hex()}, not {nonce.hex()}",
+            f"the report answers the nonce {signed_nonce.hex()}, not {nonce.hex()}",
             value=signed_nonce.hex(),
             limit=nonce.hex(),
         )
@@ -162,7 +162,7 @@ def _read_chip(certificates: Sequence[bytes], roots: tuple[bytes, ...]) -> Chip:
     root = _key_of(certificates[-1], PublicFormat.CompressedPoint)
     if root not in roots:
         issuer = "the root of simulated chips" if root == SIMULATED_ROOT else "an unknown root"
-        raise ReportRefused(f"its certificates end at {issuer}, not at NVIDIA's")
+        raise ReportRefused(f"the report's certificates end at {issuer}, not at NVIDIA's root")
     # From the root down, so that only signed content is interpreted.
     for issuer_der, subject_der in pairwise((certificates[-1], *reversed(certificates))):
         if not _is_issued(subject_der, issuer_der):

@@ -50,10 +50,10 @@ class ApiKey:
         try:
             content = urlsafe_b64decode(text.removeprefix(PREFIX) + "=")
         except ValueError:
-            raise BadApiKey("the API key is not base64url") from None
+            raise BadApiKey("the API key is not base64url: copy it again") from None
         # The decoder skips invalid characters and ignores the last two bits.
         if _encoded(content) != text:
-            raise BadApiKey("the API key is not base64url")
+            raise BadApiKey("the API key is not base64url: copy it again")
         checked = content[:_CHECKED_BYTES]
         check = content[_CHECKED_BYTES:]
         if keccak256(checked)[:_CHECK_BYTES] != check:

@@ -168,7 +168,8 @@ class SignedModelStatement:
         if stated.weights_hash != registered_weights:
             raise Incoherent(
                 f"the statement about {stated.name!r} has the weights' hash"
-                f" {to_hex(stated.weights_hash)}; registered is {to_hex(registered_weights)}",
+                f" {to_hex(stated.weights_hash)}; the registered hash is"
+                f" {to_hex(registered_weights)}",
                 value=to_hex(stated.weights_hash),
                 limit=to_hex(registered_weights),
             )

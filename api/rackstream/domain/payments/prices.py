@@ -101,7 +101,7 @@ class Quote:
     def __post_init__(self) -> None:
         if self.floor.input > self.ceiling.input or self.floor.output > self.ceiling.output:
             raise Incoherent(
-                f"the floor {self.floor} is above the ceiling {self.ceiling}",
+                f"the price floor {self.floor} is above the ceiling {self.ceiling}",
                 value=self.floor,
                 limit=self.ceiling,
             )

@@ -68,7 +68,9 @@ class ReceiptsToken:
         expiry = content[40 : 40 + _TIME_BYTES]
         most = _MAX_BYTES if payer == key else _BYTES
         if not text.startswith(PREFIX) or not _BYTES <= len(content) <= most:
-            raise BadApiKey(f"a token for receipts is {PREFIX} and base64url of {_BYTES} bytes")
+            raise BadApiKey(
+                f"a receipts token must be {PREFIX}, followed by {_BYTES} bytes in base64url"
+            )
         signature = content[40 + _TIME_BYTES :]
         return cls(to_address(payer), to_address(key), int.from_bytes(expiry), signature)
 

@@ -50,7 +50,7 @@ def prose(text: str) -> str:
     lines = (" ".join(part.split()) for part in _PARAGRAPH.split(_TABLE_ROW.sub("", text)))
     kept = "".join(f"{line}\n" for line in lines if line)
     if not kept:
-        raise InvalidInput("the text has no word")
+        raise InvalidInput("the text has no words")
     return kept
 
 

@@ -157,7 +157,9 @@ def breakdown_of(
             paid_usd6[channel] = voucher.allocation.collected_usd6 + left
         for place, requested in parts:
             if place >= len(works):
-                raise Malformed("place of a work", place, f"less than {len(works)}")
+                raise Malformed(
+                    "the index into the list of works", place, f"less than {len(works)}"
+                )
             filled = min(requested, left)
             left -= filled
             if requested:

@@ -39,7 +39,7 @@ class ProvenReceipt:
         require_signer(message.digest, self.signature, self.receipt.gateway)
         if self.root is not None and not verify_proof(self.root, message.struct_hash, self.proof):
             raise Incoherent(
-                f"the proof does not prove the receipt under root {to_hex(self.root)}",
+                f"the receipt's Merkle proof does not lead to the root {to_hex(self.root)}",
                 value=to_hex(message.struct_hash),
                 limit=to_hex(self.root),
             )
@@ -250,7 +250,7 @@ class PaymentTrace:
         total = sum((part.amount for part in self.parts), Fraction(0))
         if total != self.paid_usd6:
             raise Incoherent(
-                f"the parts add up to {total}, but {self.paid_usd6} was paid",
+                f"the payment's traced parts add up to {total}, but {self.paid_usd6} was paid",
                 value=str(total),
                 limit=self.paid_usd6,
             )

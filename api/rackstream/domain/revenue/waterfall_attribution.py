@@ -46,7 +46,8 @@ class MoneyQueue:
         """Remove an amount, and return its traced part. Raises Incoherent if the queue has less."""
         if amount_usd6 > self.amount_usd6:
             raise Incoherent(
-                f"cannot take {amount_usd6}, only {self.amount_usd6} is available",
+                f"the replayed waterfall pays out {amount_usd6}, but only {self.amount_usd6} is"
+                f" available",
                 value=amount_usd6,
                 limit=self.amount_usd6,
             )

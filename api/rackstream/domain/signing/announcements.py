@@ -130,5 +130,5 @@ def parse_words(value: object, what: str) -> str:
     if not isinstance(value, str) or len(value) > MAX_WORDS_LENGTH or not value.isprintable():
         raise Malformed(what, value, f"one line of at most {MAX_WORDS_LENGTH} visible characters")
     if _ADDRESS_LIKE.search(value):
-        raise Malformed(what, value, "words without a wallet's address")
+        raise Malformed(what, value, "text that contains no wallet address")
     return value

@@ -34,7 +34,7 @@ def permute(states: NDArray[np.uint64]) -> None:
     lanes, count = states.shape
     is_plain = states.dtype == np.uint64 and states.flags.c_contiguous and states.flags.writeable
     if lanes != LANES or count % WIDTH or not count or not is_plain:
-        raise ValueError(f"not an array of states: {states.dtype}{states.shape}")
+        raise ValueError(f"expected an array of Keccak states, got {states.dtype}{states.shape}")
     # Two threads may both compile, but only one engine is cached. Keep this call's engine alive.
     function, _engine = _compiled()
     function(states.ctypes.data, count // WIDTH)

@@ -25,7 +25,9 @@ class Signer:
 
     def __init__(self, key: bytes) -> None:
         if len(key) != 32 or not 0 < int.from_bytes(key, "big") < _ORDER:
-            raise KeyRefused("the key is not a secp256k1 private key (32 bytes, below the order)")
+            raise KeyRefused(
+                "the key is not a secp256k1 private key (32 bytes, below the curve's order)"
+            )
         self._key = PrivateKey(key)
         self.address = _address_of(self._key.public_key)
 
@@ -76,9 +78,11 @@ def recover(digest: Digest, signature: bytes) -> Address:
             f"the signature has {len(signature)} bytes, 65 expected", value=len(signature), limit=65
         )
     if signature[64] not in (27, 28):
-        raise BadSignature(f"v is {signature[64]}, must be 27 or 28", value=signature[64])
+        raise BadSignature(
+            f"the signature's v is {signature[64]}, must be 27 or 28", value=signature[64]
+        )
     if int.from_bytes(signature[32:64], "big") > _HALF_ORDER:
-        raise BadSignature("s is in the upper half of the order")
+        raise BadSignature("the signature is not canonical (high s)")
     recoverable = signature[:64] + bytes([signature[64] - 27])
     try:
         public_key = PublicKey.from_signature_and_message(recoverable, digest, hasher=None)

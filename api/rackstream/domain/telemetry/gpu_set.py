@@ -79,7 +79,8 @@ class GpuRecord:
                 raise OutOfRange(name, value, 0, UINT64_MAX)
         if self.from_ms >= self.until_ms:
             raise Incoherent(
-                f"GPU {self.uuid} is in service from {self.from_ms} until {self.until_ms}",
+                f"GPU {self.uuid} is in service from {self.from_ms} until {self.until_ms}, but"
+                f" the end must come after the start",
                 value=self.from_ms,
                 limit=self.until_ms,
             )

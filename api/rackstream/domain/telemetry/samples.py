@@ -253,7 +253,7 @@ def sign_batch(batch: SampleBatch, signer: Signer, domain: Eip712Domain) -> Sign
     """Sign `batch`. Raises Incoherent if `signer` is not its agent."""
     if batch.agent != signer.address:
         raise Incoherent(
-            f"the batch belongs to agent {batch.agent}, the key to {signer.address}",
+            f"the batch belongs to agent {batch.agent}, but the signing key is {signer.address}",
             value=signer.address,
             limit=batch.agent,
         )
@@ -275,10 +275,14 @@ class SampleJson(TypedDict):
     """One GPU's state from `atMs` until its next sample."""
 
     gpu: Annotated[_Bytes32, Field(description="Keccak-256 of the GPU's name in the manifest.")]
-    atMs: Annotated[_Uint64, Field(description="Unix milliseconds.")]
-    busyBps: Annotated[_Bps, Field(description="Busy time; 10,000 is all of it.")]
-    billableBps: Annotated[_Bps, Field(description="Time worked for customers, up to busyBps.")]
-    energyMj: Annotated[_Uint64, Field(description="A growing counter, in millijoules.")]
+    atMs: Annotated[_Uint64, Field(description="The sample's time, in Unix milliseconds.")]
+    busyBps: Annotated[_Bps, Field(description="The GPU's utilisation, in basis points.")]
+    billableBps: Annotated[
+        _Bps, Field(description="The time worked for customers in basis points; at most `busyBps`.")
+    ]
+    energyMj: Annotated[
+        _Uint64, Field(description="The GPU's cumulative energy use, in millijoules.")
+    ]
     xid: Annotated[
         StrictInt, Field(ge=0, le=UINT16_MAX, description="NVIDIA's error code; 0 for none.")
     ]
@@ -290,11 +294,16 @@ class SampleBatchJson(TypedDict):
 
     clusterId: _Uint32
     agent: Annotated[str, Field(description="The signer's address, as in the manifest.")]
-    sequence: Annotated[_Uint64, Field(description="Counts the agent's batches, from 1.")]
-    throughMs: Annotated[_Uint64, Field(description="All samples up to this time are now sent.")]
+    sequence: Annotated[_Uint64, Field(description="The batch's number. Each agent counts from 1.")]
+    throughMs: Annotated[
+        _Uint64,
+        Field(description="The time up to which all samples are sent, in Unix milliseconds."),
+    ]
     energySource: Literal["metered", "modelled"]
     samples: Annotated[list[SampleJson], Field(max_length=MAX_BATCH_SAMPLES)]
-    signature: Annotated[str, Field(description="EIP-712; r, s and v in hexadecimal.")]
+    signature: Annotated[
+        str, Field(description="The agent's EIP-712 signature: r, s and v in hexadecimal.")
+    ]
 
 
 BATCH_ADAPTER: TypeAdapter[SampleBatchJson] = TypeAdapter(SampleBatchJson)

@@ -376,7 +376,7 @@ def ask_to_sign() -> None:
         if sys.stdin.isatty():
             raise
         raise click.ClickException(
-            f"there is no answer to the question: add {switch('yes')}"
+            f"this needs confirmation, but no answer could be read: add {switch('yes')}"
         ) from None
     if not is_accepted:
         raise click.Abort

@@ -55,11 +55,11 @@ AddressPath = Annotated[
     str,
     Path(
         pattern="^0x[0-9a-fA-F]{40}$",
-        description="In mixed case, its checksum must match.",
+        description="A wallet's address. If it is in mixed case, its checksum must match.",
         examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"],
     ),
 ]
-_NEXT: Final = "`next` of the page before this one."
+_NEXT: Final = "Where to continue: the `next` value of the previous page."
 AfterQuery = Annotated[int, Query(ge=0, le=UINT32_MAX, description=_NEXT)]
 BeforeQuery = Annotated[int, Query(ge=1, le=UINT32_MAX, description=_NEXT)]
 LimitQuery = Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of entries.")]
@@ -69,7 +69,8 @@ LastEventId = Annotated[
 ]
 
 CursorQuery = Annotated[
-    str | None, Query(max_length=200, description="`next` of the page before this one.")
+    str | None,
+    Query(max_length=200, description="Where to continue: the `next` value of the previous page."),
 ]
 
 

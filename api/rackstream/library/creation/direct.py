@@ -104,7 +104,10 @@ async def id_for(platform: Platform, cluster: ClusterFile, known: int | None) ->
     if not known:
         return ClusterId(await platform.registry.cluster_count() + 1)
     if not namesakes and (await platform.cluster(known)).share is not None:
-        raise Conflict(f"these GPUs are already cluster {known}, under another symbol", value=known)
+        raise Conflict(
+            f"these GPUs are already registered as cluster {known}, under another symbol",
+            value=known,
+        )
     return ClusterId(known)
 
 

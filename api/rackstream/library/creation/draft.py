@@ -50,7 +50,7 @@ class ClusterDraft:
         cluster = cluster_file.read_document(document, self.file, self._changes(), needs_gpus=False)
         if cluster.offering is not None:
             raise InvalidInput(
-                "the file's shares are to be offered ([offering]): use `rackstream offering create`"
+                "the file has an [offering] section: use `rackstream offering create`"
             )
         if self.deal:
             _check_deal(self.deal, cluster)
@@ -68,7 +68,8 @@ class ClusterDraft:
         agent = self.agent or default_agent
         if agent is None:
             raise InvalidInput(
-                "name the account that signs the GPUs' samples as agent, or give a file with a"
+                "agent is missing: give the account that signs the GPUs' samples, or give a file"
+                " with a"
                 " gpuManifest"
             )
         return self._with_gpus(cluster, agent)
@@ -141,7 +142,8 @@ def _check_deal(deal: DealTerms, cluster: ClusterFile) -> None:
     spec = cluster.typed_spec
     if spec.price_paid_usd6 != deal.raised_usd6:
         raise InvalidInput(
-            f"the hardware costs what is raised, {price(deal.raised_usd6)}: leave pricePaid out",
+            f"the hardware's price is the amount raised, {price(deal.raised_usd6)}: leave"
+            f" pricePaid out",
             value=spec.price_paid_usd6,
             limit=deal.raised_usd6,
         )

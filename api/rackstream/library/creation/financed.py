@@ -94,7 +94,7 @@ async def _cluster_id(platform: Platform, cluster: ClusterFile, sponsor: Address
     offered = await find_offered(platform, cluster, sponsor)
     cluster_id = await id_for(platform, cluster, offered.cluster_id if offered else None)
     if cluster_id > MAX_CLUSTERS:
-        message = f"share_price works for the first {MAX_CLUSTERS} clusters of a chain"
+        message = f"share_price works only for the first {MAX_CLUSTERS} clusters of a chain"
         raise Conflict(message, value=cluster_id, limit=MAX_CLUSTERS)
     return cluster_id
 

@@ -145,7 +145,10 @@ class _ClusterRun:
         epochs = self.business.epochs(day)
         hours = reported_hours(events, self.cluster.id, epochs)
         if len(hours) != len(epochs):
-            raise Conflict(f"another program has reported hours of cluster {self.cluster.id}")
+            raise Conflict(
+                f"another program has reported hours of cluster {self.cluster.id}: stop it, and"
+                f" simulate again"
+            )
         before = self.state
         after = self.state = await self.platform.waterfall.state(self.cluster.id)
         parts = {

@@ -17,7 +17,7 @@ leases = APIRouter(tags=["leases"])
 
 @leases.get(
     "/v1/leases/{id}/statement",
-    summary="The GPU time that a lease lacked, signed",
+    summary="A signed statement of a lease's downtime",
     responses=problems(404, 422, 502, 503),
 )
 async def get_lease_statement(

@@ -23,7 +23,10 @@ class Node(Model):
     agent: str
     gpus: int
     first_uuid: str
-    sampled_until: int | None = Field(description="Unix second; null after hours without samples.")
+    sampled_until: int | None = Field(
+        description="The Unix time up to which the node has sent samples; null if it has been"
+        " silent for hours."
+    )
     is_silent: bool
 
 
@@ -45,8 +48,13 @@ class NodeList(Model):
 async def get_nodes(
     request: Request,
     cluster_id: NamedCluster,
-    root: Annotated[str | None, Query(description="A GPU set's root; default: current.")] = None,
-    offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Nodes to skip.")] = 0,
+    root: Annotated[
+        str | None,
+        Query(description="The Merkle root of a GPU manifest. Default: the current one."),
+    ] = None,
+    offset: Annotated[
+        int, Query(ge=0, le=UINT32_MAX, description="The number of nodes to skip.")
+    ] = 0,
     limit: Annotated[int, Query(ge=1, le=1_000, description="Maximum number of nodes.")] = 100,
 ) -> NodeList:
     """Lists the cluster's GPU machines (nodes). Those that send no samples come first; each group

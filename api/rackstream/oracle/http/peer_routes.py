@@ -22,7 +22,7 @@ peers = APIRouter(prefix="/v1/peer", tags=["peers"])
 HashPath = Annotated[
     str,
     Path(
-        description="0x and 64 hexadecimal digits.",
+        description="A 32-byte hash, as 0x and 64 hexadecimal digits.",
         examples=["0x" + "5d" * 32],
         # For the documentation only: `parse_digest` checks it, so that the error is `malformed`.
         json_schema_extra={"pattern": "^0x[0-9a-fA-F]{64}$"},
@@ -35,7 +35,7 @@ ClusterIdsQuery = Annotated[
         alias="clusterId",
         min_length=1,
         max_length=MAX_CLUSTERS_ASKED,
-        description="Repeat it for each cluster.",
+        description="A cluster's id. Repeat the parameter for each cluster.",
         examples=[[1, 2]],
     ),
 ]

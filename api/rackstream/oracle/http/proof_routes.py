@@ -36,15 +36,17 @@ class Challenge(Model):
     epoch: int
     reporter: Account
     signature: str = Field(description="The EIP-712 signature of `Challenge(uint32 epoch)`.")
-    is_needed: bool = Field(description="Whether the reporter takes the cluster's proofs.")
-    spread_ms: int = Field(description="Agents should spread their proofs over this time.")
+    is_needed: bool = Field(description="Whether the cluster must send hardware proofs.")
+    spread_ms: int = Field(
+        description="The time over which agents should spread their proofs, in milliseconds."
+    )
 
 
 class ReportVerdict(Model):
     """The result of verifying one chip's attestation report."""
 
     gpu_id: Hash
-    refusal: str | None = Field(description="Why it was refused; null if it is valid.")
+    refusal: str | None = Field(description="Why the GPU's proof was refused; null if it is valid.")
 
 
 class ProofReceipt(Model):
@@ -58,7 +60,7 @@ class UnprovenGpu(Model):
     """A GPU whose samples do not count in an hour."""
 
     gpu_id: Hash
-    uuid: str | None = Field(description="Null in a cluster with more than 4,096 GPUs.")
+    uuid: str | None = Field(description="The GPU's UUID; null in a cluster of over 4,096 GPUs.")
     agent: Account
     reason: str
 
@@ -68,7 +70,9 @@ class UnprovenGpus(Model):
 
     cluster_id: int
     epoch: int
-    is_attested: bool = Field(description="If false, all GPUs count without proofs.")
+    is_attested: bool = Field(
+        description="Whether the cluster's GPUs need hardware proofs to count."
+    )
     gpus: list[UnprovenGpu]
 
 
@@ -79,7 +83,9 @@ class HeldChip(Model):
     cluster_id: int
     gpu_id: Hash
     since_epoch: int
-    proof_id: Hash = Field(description="The proof with which the cluster claimed it.")
+    proof_id: Hash = Field(
+        description="The id of the proof with which the cluster claimed the chip."
+    )
 
 
 class HeldChips(Model):

@@ -105,7 +105,9 @@ async def put_gpus(request: Request, cluster_id: ClusterIdPath) -> schemas.GpuSe
 @clusters.get("/v1/clusters", summary="List clusters", responses=problems(422, 503))
 async def get_clusters(
     request: Request,
-    offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Clusters to skip.")] = 0,
+    offset: Annotated[
+        int, Query(ge=0, le=UINT32_MAX, description="The number of clusters to skip.")
+    ] = 0,
     limit: Annotated[int, Query(ge=1, le=100, description="Maximum number of clusters.")] = 50,
 ) -> schemas.ClusterList:
     """Lists the clusters by id, each with its newest metrics on chain."""
@@ -131,23 +133,37 @@ async def get_metrics(
     cluster_id: NamedCluster,
     from_: Annotated[
         periods.Moment | None,
-        Query(alias="from", description=f"{_MOMENT} Default: a day before `to`."),
+        Query(
+            alias="from",
+            description=f"The start of the period. {_MOMENT} Default: a day before `to`.",
+        ),
     ] = None,
     to: Annotated[
-        periods.Moment | None, Query(description=f"{_MOMENT} Not included. Default: now.")
+        periods.Moment | None,
+        Query(description=f"The end of the period, exclusive. {_MOMENT} Default: now."),
     ] = None,
     step: Annotated[
         int | None,
         Query(
-            ge=60, le=UINT32_MAX, description="Seconds per point: 300, or 3600 for long periods."
+            ge=60,
+            le=UINT32_MAX,
+            description="Seconds per point. Default: 300, or 3600 for long periods.",
         ),
     ] = None,
     by_gpu: Annotated[
-        bool, Query(alias="byGpu", description="List each GPU; GPUs × points ≤ 10,000.")
+        bool,
+        Query(
+            alias="byGpu",
+            description="Whether to list each GPU. GPUs × points must not exceed 10,000.",
+        ),
     ] = False,
     hours: Annotated[
         int | None,
-        Query(ge=1, le=UINT32_MAX, description="The period's length, unless both ends are given."),
+        Query(
+            ge=1,
+            le=UINT32_MAX,
+            description="The period's length in hours, unless both ends are given.",
+        ),
     ] = None,
 ) -> schemas.MetricSeries:
     """Returns a cluster's metrics as a time series. They are computed from this reporter's samples,
@@ -244,16 +260,21 @@ async def get_gpus(
     request: Request,
     cluster_id: NamedCluster,
     root: Annotated[
-        str | None, Query(description="The root of an earlier or scheduled set.")
+        str | None, Query(description="The Merkle root of an earlier or scheduled GPU manifest.")
     ] = None,
     epoch: Annotated[
         int | None,
-        Query(ge=0, le=UINT32_MAX, description="The set that is registered in this epoch."),
+        Query(ge=0, le=UINT32_MAX, description="Return the manifest that applies in this epoch."),
     ] = None,
     agent: Annotated[str | None, Query(description="Only the GPUs of this agent.")] = None,
     page: Annotated[
         int | None,
-        Query(ge=0, le=UINT32_MAX, description="Only this page, from 0; `pages` is their number."),
+        Query(
+            ge=0,
+            le=UINT32_MAX,
+            description="The page to return, counted from 0. The response has the total in"
+            " `pages`.",
+        ),
     ] = None,
 ) -> Response:
     """Returns the current manifest, or the one selected by `root` or `epoch`. With `page`, it
@@ -262,7 +283,7 @@ async def get_gpus(
     manifests = reporter_of(request).manifests
     cluster = ClusterId(cluster_id)
     if agent is not None and page is not None:
-        raise Incoherent("the GPUs of one agent have no pages", value=page)
+        raise Incoherent("agent and page cannot be combined: leave one out", value=page)
     if root is None:
         wanted_epoch = None if epoch is None else Epoch(epoch)
         digest = await manifests.root_at(cluster, wanted_epoch)

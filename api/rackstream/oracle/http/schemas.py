@@ -33,9 +33,11 @@ class BatchReceipt(Model):
     cluster_id: int
     agent: Account
     sequence: Uint64
-    samples: int = Field(description="Samples in the batch.", examples=[390])
+    samples: int = Field(description="The number of samples in the batch.", examples=[390])
     through_ms: int
-    received_at_ms: int = Field(description="When this reporter received it.")
+    received_at_ms: int = Field(
+        description="When this reporter received the batch, in Unix milliseconds."
+    )
     spread_ms: int = Field(
         description="The agents of this cluster should delay each batch by their own part of this"
         " time, so that they do not all send at once."
@@ -55,16 +57,22 @@ class Figures(Model):
 
     contracted_gpu_seconds: int = Field(description="Registered GPUs × seconds in service.")
     available_gpu_seconds: int = Field(
-        description="Of those, seconds in which the GPU was healthy."
+        description="The GPU-seconds in which the GPUs were healthy."
     )
-    busy_gpu_seconds: int = Field(description="Utilisation × seconds.")
-    billable_gpu_seconds: int = Field(description="Of those, used by paying customers.")
+    busy_gpu_seconds: int = Field(description="The GPU-seconds of work: utilisation × time.")
+    billable_gpu_seconds: int = Field(
+        description="The busy GPU-seconds that paying customers used."
+    )
     energy_wh: int = Field(description="Energy used by the GPUs in watt-hours, before PUE.")
     availability_bps: Bps | None = Field(
-        description="available / contracted in 1/10,000, rounded down; null if contracted is 0."
+        description="Uptime in basis points, rounded down; null if no GPU was in service."
     )
-    utilisation_bps: Bps | None = Field(description="busy / contracted, rounded in the same way.")
-    billable_bps: Bps | None = Field(description="billable / contracted, rounded in the same way.")
+    utilisation_bps: Bps | None = Field(
+        description="The busy part of all GPU time in basis points, rounded down."
+    )
+    billable_bps: Bps | None = Field(
+        description="The billable part of all GPU time in basis points, rounded down."
+    )
 
 
 class GpuSeconds(Model):
@@ -77,10 +85,12 @@ class GpuSeconds(Model):
 class Point(Figures):
     """The metrics for the period that starts at `from` and ends just before `to`."""
 
-    from_: int = Field(alias="from", description="Unix seconds.")
-    to: int = Field(description="Unix seconds.")
+    from_: int = Field(alias="from", description="The start of the period, in Unix seconds.")
+    to: int = Field(description="The end of the period, in Unix seconds.")
     gpus: list[GpuSeconds] | None = Field(
-        None, description="Only with `byGpu`.", exclude_if=lambda gpus: gpus is None
+        None,
+        description="The metrics of each GPU. Present only with `byGpu`.",
+        exclude_if=lambda gpus: gpus is None,
     )
 
 
@@ -90,31 +100,32 @@ class MetricSeries(Model):
     cluster_id: int
     from_: int = Field(alias="from")
     to: int
-    step: int = Field(description="Seconds.")
+    step: int = Field(description="The time that each point covers, in seconds.")
     points: list[Point]
 
 
 class QualityHour(Model):
     """A cluster's busy GPU time and customer payments in one epoch."""
 
-    epoch: int = Field(description="The hour of Unix time, counted from 1970.")
+    epoch: int = Field(description="The hour, as a number of hours since 1970.")
     from_: int = Field(alias="from", description="Start of the epoch, Unix seconds.")
     to: int = Field(description="End of the epoch, Unix seconds.")
     busy_gpu_seconds: int | None = Field(
-        description="Utilisation × seconds; null until the epoch's metrics are final."
+        description="The GPU-seconds of work; null until the epoch's metrics are final."
     )
     billable_gpu_seconds: int | None = Field(
-        description="Of those, used by paying customers; null until the metrics are final."
+        description="The GPU-seconds that paying customers used; null until the metrics are final."
     )
     leaked_gpu_seconds: int | None = Field(
-        description="Busy but not billable; null until the metrics are final."
+        description="The GPU-seconds that were busy but not billable; null until the metrics are"
+        " final."
     )
     paid_usd6: Digits = Field(
         description="Paid by customers in 10⁻⁶ dollars, including the platform's fee and royalties."
     )
-    related_usd6: Digits = Field(description="Of that, paid by related parties.")
+    related_usd6: Digits = Field(description="The amount paid by related parties, in 10⁻⁶ dollars.")
     unknown_usd6: Digits = Field(
-        description="Of that, paid through a contract, so that the payer is unknown."
+        description="The amount whose payers are hidden behind a contract, in 10⁻⁶ dollars."
     )
 
 
@@ -123,20 +134,21 @@ class Quality(Model):
     from related parties."""
 
     cluster_id: int
-    hours: list[QualityHour] = Field(description="Newest first.")
+    hours: list[QualityHour] = Field(description="The audited hours, newest first.")
 
 
 class CountedFigures(Figures):
     """An epoch's metrics as the contract counts them."""
 
-    epoch: int = Field(description="The hour of Unix time, counted from 1970.")
+    epoch: int = Field(description="The hour, as a number of hours since 1970.")
     state: FiguresState
 
 
 class ClusterSummary(Model):
     cluster_id: int
     status: str = Field(
-        description="proposed, funding, live, suspended or retired.", examples=["live"]
+        description="The cluster's status: proposed, funding, live, suspended or retired.",
+        examples=["live"],
     )
     gpu_model: str = Field(examples=["H100-SXM5-80GB"])
     region: str = Field(examples=["eu-north-1"])
@@ -145,7 +157,9 @@ class ClusterSummary(Model):
     next_epoch: int | None = Field(
         description="The next epoch to report; null while the cluster is not measured."
     )
-    last_epoch: CountedFigures | None = Field(description="The newest epoch on chain.")
+    last_epoch: CountedFigures | None = Field(
+        description="The metrics of the newest epoch on chain."
+    )
 
 
 class ClusterList(Model):
@@ -163,8 +177,12 @@ class AgentProgress(Model):
 
 
 class ClusterModel(ClusterSummary):
-    first_epoch: int = Field(description="First epoch that is measured; 0 before it is live.")
-    retired_epoch: int = Field(description="Last epoch that is measured; 0 until it is retired.")
+    first_epoch: int = Field(
+        description="First epoch that is measured; 0 before the cluster is live."
+    )
+    retired_epoch: int = Field(
+        description="Last epoch that is measured; 0 until the cluster is retired."
+    )
     specification: Specification
     meters: Meters
     gpus_known: int | None = Field(
@@ -175,7 +193,7 @@ class ClusterModel(ClusterSummary):
 
 class SignatureModel(Model):
     reporter: Account
-    signature: str = Field(description="65 bytes r, s, v.")
+    signature: str = Field(description="The ECDSA signature, as 65 bytes: r, s and v.")
 
 
 class TransactionModel(Model):
@@ -213,12 +231,13 @@ class ReportModel(Model):
     state: FiguresState
     reporter_set_id: int
     round: int | None = Field(
-        description="The round in which it was proposed; null if another contract posted it."
+        description="The round in which the report was proposed; null if another contract posted"
+        " it."
     )
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
     figures: Figures
     packed_figures: Digits = Field(
-        description="The packed word of ClusterFigures.sol that is or will be counted."
+        description="The metrics that count, packed into one integer as in ClusterFigures.sol."
     )
     bound_figures: Digits | None = Field(
         description="The packed word in the report's Merkle tree, if it differs: the energy was"
@@ -228,7 +247,9 @@ class ReportModel(Model):
         description="The Merkle root over the samples; null while this reporter does not know them."
     )
     leaf: Hash | None
-    proof: list[Hash] | None = Field(description="From the cluster's leaf to `root`.")
+    proof: list[Hash] | None = Field(
+        description="The Merkle proof from the cluster's leaf to `root`."
+    )
     batch_ids: list[Hash] | None = Field(
         description="The batches from which the metrics were computed; null for a cluster of more"
         " than 4,096 GPUs since version 3 of the rules."
@@ -236,7 +257,9 @@ class ReportModel(Model):
     signatures: list[SignatureModel] | None
     transaction: TransactionModel
     samples: list[SampleProofModel] | None = Field(
-        None, description="Only with `gpu`: its sample at `atMs`, or its first and last one."
+        None,
+        description="The requested GPU's sample at `atMs`, or else its first and last, with"
+        " proofs.",
     )
 
 
@@ -245,7 +268,7 @@ class RulesVersion(Model):
 
     version: int = Field(examples=[1])
     first_epoch: int | None = Field(
-        description="The first epoch to which it applies; null if none is planned.",
+        description="The first epoch to which this version applies; null if none is planned.",
         examples=[0],
     )
 
@@ -254,11 +277,15 @@ class Readiness(Model):
     """Whether the reporter is ready to work and, if not, why."""
 
     is_ready: bool
-    failures: dict[str, str] = Field(description="All problems, by check.")
-    database: str = Field(description="ok, or the error.")
-    chain: str = Field(description="ok, or the error.")
-    clock: str = Field(description="ok, or how far the clock is behind the newest block.")
-    signer: str = Field(description="ok, or what cannot be signed, with the error.")
+    failures: dict[str, str] = Field(
+        description="The error of each failed check, by the check's name."
+    )
+    database: str = Field(description="The database's state: `ok`, or the error.")
+    chain: str = Field(description="The RPC node's state: `ok`, or the error.")
+    clock: str = Field(
+        description="The clock's state: `ok`, or how far it is behind the newest block."
+    )
+    signer: str = Field(description="The signing key's state: `ok`, or the error.")
     registered: bool = Field(description="Whether this key is in the on-chain set of reporters.")
     reporter: Account | None
     transmitter: Account = Field(
@@ -277,7 +304,7 @@ class BatchIds(Model):
 
 class ShardRoots(Model):
     clusters: dict[str, dict[str, Hash]] = Field(
-        description="By cluster and shard, the roots of the shards that have samples."
+        description="The Merkle root of each shard that has samples, by cluster and shard."
     )
 
 
@@ -298,7 +325,9 @@ class ClaimModel(Model):
     epoch: int
     round: int
     root: Hash
-    figures: list[Digits] = Field(description="Packed words of ClusterFigures.sol, ascending.")
+    figures: list[Digits] = Field(
+        description="Each cluster's metrics, packed as in ClusterFigures.sol, in ascending order."
+    )
     signature: str
 
 
@@ -333,8 +362,10 @@ class LeaseStatementModel(Model):
     """This reporter's signed statement of how much leased GPU time was not delivered."""
 
     lease_id: int
-    from_epoch: int = Field(description="The lease's first unsettled hour.")
-    until_epoch: int = Field(description="The first hour after the statement.")
+    from_epoch: int = Field(description="The lease's first unsettled hour, in hours since 1970.")
+    until_epoch: int = Field(
+        description="The end of the statement, exclusive, in hours since 1970."
+    )
     missing_gpu_seconds: int
     reporter: Account
-    signature: str = Field(description="65 bytes: r, s, v.")
+    signature: str = Field(description="The reporter's signature, as 65 bytes: r, s and v.")

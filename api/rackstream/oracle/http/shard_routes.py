@@ -26,7 +26,10 @@ _SHARD: Final = "/clusters/{id}/shards/{shard}"
 _BINARY: Final = "application/octet-stream"
 
 ShardPath = Annotated[
-    int, Path(ge=0, lt=SHARDS, description="The first byte of its agents' addresses.")
+    int,
+    Path(
+        ge=0, lt=SHARDS, description="The shard's number: the first byte of its agents' addresses."
+    ),
 ]
 
 

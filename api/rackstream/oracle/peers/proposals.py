@@ -163,7 +163,7 @@ def _cluster(value: Mapping[str, Any]) -> ClusterProposal:
     figures = ClusterFigures.unpack(parse_uint(value.get("figures"), "figures", UINT256_MAX))
     if figures.cluster_id != cluster_id:
         raise Incoherent(
-            f"the metrics of cluster {cluster_id} name cluster {figures.cluster_id}",
+            f"the entry for cluster {cluster_id} has the metrics of cluster {figures.cluster_id}",
             value=figures.cluster_id,
             limit=cluster_id,
         )

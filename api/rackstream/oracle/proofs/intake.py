@@ -119,7 +119,7 @@ class ProofIntake:
     async def submit(self, body: bytes) -> JudgedProof:
         """Verify and store an agent's proof. Raises the error of the first failed check."""
         if self._waiting >= MAX_WAITING:
-            raise Overloaded("proofs wait", self._waiting, MAX_WAITING)
+            raise Overloaded("proofs are queued", self._waiting, MAX_WAITING)
         self._waiting += 1
         try:
             async with self._turns:

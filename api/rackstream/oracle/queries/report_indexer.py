@@ -242,7 +242,8 @@ class ReportIndexer:
             earlier = earlier or await self.store.counted(cluster_id, epoch)
             if earlier is None:
                 raise ChainError(
-                    f"epoch {epoch} of cluster {cluster_id}: {event.name} without a report",
+                    f"epoch {epoch} of cluster {cluster_id}: the node returned {event.name}, but"
+                    f" not the report before it",
                     value=epoch,
                 )
             root = earlier.root

@@ -183,11 +183,15 @@ class TimeSeries:
                 work += points * max(len(part.gpus) for part in run)
         limit = MAX_LISTED_GPUS if by_gpu else MAX_GPU_POINTS
         if work > limit:
-            raise Oversized("GPUs times points", work, limit)
+            raise Oversized("values requested (GPUs × points)", work, limit)
         # Counting the samples of so many GPUs would take long.
         gpus = max(len(part.gpus) for part in parts)
         if gpus > MAX_GPUS_FROM_SAMPLES:
-            raise Oversized("GPUs in a time without stored sums", gpus, MAX_GPUS_FROM_SAMPLES)
+            raise Oversized(
+                "GPUs whose metrics would have to be computed from raw samples",
+                gpus,
+                MAX_GPUS_FROM_SAMPLES,
+            )
         count = 0
         for window in windows:
             count += sum((await self.store.counts(cluster_id, *window)).values())
@@ -211,7 +215,11 @@ class TimeSeries:
             if not 0 <= value <= UINT32_MAX:
                 raise OutOfRange(name, value, minimum=0, maximum=UINT32_MAX)
         if end <= start:
-            raise Incoherent(f"from {start} is not before to {end}", value=start, limit=end)
+            raise Incoherent(
+                f"`from` is {start}, but must be before `to`, which is {end}",
+                value=start,
+                limit=end,
+            )
         if step < MIN_STEP_SECONDS:
             raise OutOfRange("step", step, minimum=MIN_STEP_SECONDS, maximum=UINT32_MAX)
         if end - start > MAX_SECONDS:

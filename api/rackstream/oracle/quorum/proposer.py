@@ -290,7 +290,9 @@ class Proposer:
         try:
             signature = await peer.propose(body)
             if recover(report.digest(self.domain), signature) != peer.address:
-                raise BadSignature(f"the signature is not {peer.address}'s over this report")
+                raise BadSignature(
+                    f"{peer.address} returned a signature that does not match this report"
+                )
             await self.equivocation_detector.record_report(report, signature)
         except ProposalRefused as refusal:
             _log.warning("proposal refused", peer=peer.address, reason=refusal.message)

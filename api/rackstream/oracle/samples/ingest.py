@@ -142,7 +142,7 @@ class Ingest:
         """
         size = sum(map(len, bodies))
         if self._waiting_bytes + size > MAX_WAITING_BYTES:
-            raise Overloaded("bytes of batches wait", self._waiting_bytes, MAX_WAITING_BYTES)
+            raise Overloaded("bytes of batches are queued", self._waiting_bytes, MAX_WAITING_BYTES)
         self._waiting_bytes += size
         try:
             return await self._accept(bodies, is_from_peer=False)

@@ -154,7 +154,7 @@ class ShardedEvidence:
             computed = await self._part(cluster_id, epoch, shards)
             if computed.report == part.report and computed.shard_roots != part.shard_roots:
                 raise ProposalRefused(
-                    "differs", f"cluster {cluster_id}: shardRoots are not those of its sampleRoot"
+                    "differs", f"cluster {cluster_id}: shardRoots do not match sampleRoot"
                 )
             if computed == part:
                 self._recomputed[cluster_id] = (epoch, part)

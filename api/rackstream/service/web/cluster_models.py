@@ -30,6 +30,7 @@ class Meters(Model):
     available_gpu_seconds: BigInteger
     billable_gpu_seconds: BigInteger
     is_stale: bool = Field(
-        description="Whether the metrics are too old or refuted, so that new risk is blocked."
+        description="Whether the metrics are too old or refuted. This blocks new risk, such as"
+        " lending."
     )
-    is_disputed: bool = Field(description="Whether any of its metrics are disputed.")
+    is_disputed: bool = Field(description="Whether any of the cluster's metrics are disputed.")

@@ -74,7 +74,10 @@ class ClosedShardStore:
             if block_ids:
                 held = await fetch(connection, _HOLD_BLOCKS, {"ids": list(block_ids)})
                 if len(held) < len(block_ids):
-                    raise Unavailable(f"batches of epoch {epoch} have left the database; try again")
+                    raise Unavailable(
+                        f"batches of epoch {epoch} were removed from the database during this"
+                        f" request; try again"
+                    )
             key = {"cluster_id": cluster_id, "epoch": epoch}
             rows = [key | _columns(number, shard) for number, shard in shards.items()]
             await connection.cursor().executemany(_ADD, rows)
