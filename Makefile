@@ -134,7 +134,8 @@ verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, exits, mutate, p
 		RACKSTREAM_DRILL=whole $(BIN)/python -m pytest -q -s tests/chaos/test_drill.py;; \
 	launch) RACKSTREAM_LAUNCH=whole $(BIN)/python -m pytest -q -s tests/chaos/test_launch.py $(ARGS);; \
 	money) HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest -q tests/integration/commands/test_pay_once.py \
-		tests/unit/features/income/test_statement_search.py tests/unit/domain/test_income_check_search.py $(ARGS);; \
+		tests/unit/features/income/test_statement_search.py tests/unit/domain/test_income_check_search.py \
+		tests/unit/domain/test_ledger_search.py $(ARGS);; \
 	measuring) RACKSTREAM_MEASURING_SEED=$(or $(SEED),1) $(BIN)/python -m pytest -q --timeout 0 tests/integration/measuring $(ARGS);; \
 	wallets) tests/wallets/run $(ARGS);; \
 	*) echo "verify: KIND is '$(KIND)'; fuzz, exits, mutate, promises, prove, chaos, money, measuring, launch or wallets is needed" >&2; exit 2;; \

@@ -220,6 +220,9 @@ def estimate_ratios(business, days):
     has fallen since those dates, the truth falls with it."""
     for day in days:
         ledger = business.ledger(day)
+        if ledger.estimate is None:
+            yield 0
+            continue
         hours = ledger.estimate.hours
         change = business.true_load(ledger.life[-720:]) / business.true_load(hours)
         yield ledger.estimate.rate / (business.true_rate(hours) * min(change, 1))

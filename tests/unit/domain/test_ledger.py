@@ -15,7 +15,8 @@ STEADY = Business([DAILY])
 
 
 def per_day(business, day, payments=None):
-    return float(24 * business.ledger(day, payments).estimate.rate / A_DAY)
+    estimate = business.ledger(day, payments).estimate
+    return float(24 * estimate.rate / A_DAY) if estimate else 0
 
 
 def daily(days, factor=1):
@@ -167,5 +168,6 @@ def test_describe_status__each_state__is_stated_as_a_fact(day, payments, text):
     assert describe_status(status_on(STEADY, day, payments)).startswith(text)
 
 
-def test_estimate__only_dust_has_arrived__is_unknown():
+def test_estimate__only_dust_or_all_is_overdue__is_unknown():
     assert STEADY.ledger(50, [direct(3, 5 * USD)]).estimate is None
+    assert STEADY.ledger(150, daily(range(100))).estimate is None

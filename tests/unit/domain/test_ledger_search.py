@@ -1,14 +1,23 @@
 """The ledger, against drawn businesses whose true revenue is known."""
 
+import random
+
 import pytest
 
+from rackstream.domain.revenue.accrued_income import Deductions, accrued_income
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+from rackstream.features.income.status import describe_status
 from tests.support.businesses import (
     DAYS,
+    FIRST,
+    Business,
+    Customer,
     draw_business,
     estimate_ratios,
     status_on,
     with_changed_terms,
 )
+from tests.support.search import seeds
 
 pytestmark = pytest.mark.property
 
@@ -38,3 +47,34 @@ def test_status__honest_and_punctual__never_warns(is_dated):
         business = draw_business(seed, is_dated=is_dated, is_steady=True)
         for day in range(business.established_on, DAYS, 67):
             assert not status_on(business, day).is_warning, (seed, day)
+
+
+def draw_payment(draw, day):
+    epoch = FIRST + draw.randint(0, 24 * day + 12)
+    start = epoch // 24 * 24 + 24 * draw.choice([-5_000, -90, -30, -1, 0, 1, 400])
+    period = draw.choice([None, range(start, start + 24 * draw.choice([1, 2, 30, 20_000]))])
+    source = Source.OUTSIDE if period else draw.choice(list(Source))
+    return Payment(epoch, "anybody", 10 ** draw.randint(0, 13), source, period=period)
+
+
+@pytest.mark.parametrize("seed", seeds(1, deep=10))
+def test_ledger__any_payments__keeps_every_dollar_and_has_a_status(seed):
+    draw = random.Random(seed)
+    business = Business([Customer("daily")], outage=range(20, 50))
+    nothing = Deductions(owed_usd6=0, reserve_bps=0, reserve_room_usd6=0)
+    for _ in range(200):
+        day = draw.choice([0, 1, 10, 45, 130])
+        payments = [draw_payment(draw, day) for _ in range(draw.choice([1, 2, 5, 30]))]
+        ledger = business.ledger(day, payments)
+        accrued = accrued_income(
+            ledger, supply=1, streaming_usd6=0, waiting_usd6=0, deductions=nothing
+        )
+
+        set_aside = sum(paid.net_usd6 for paid in ledger.one_offs)
+        assert ledger.earnings.usd6(range(10**7)) + set_aside == sum(p.net_usd6 for p in payments)
+        assert accrued.total_usd6 >= 0
+        assert describe_status(status_on(business, day, payments)).endswith(".")
+        if estimate := ledger.estimate:
+            assert (
+                0 <= estimate.outside_rate <= estimate.rate <= ledger.earnings.rate(estimate.hours)
+            )

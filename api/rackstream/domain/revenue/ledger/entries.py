@@ -221,6 +221,6 @@ class Earnings:
         busy = work.busy_gpu_seconds(measured)
         if entry.is_advance or not busy or epoch not in measured:
             return entry.usd6 * (epoch - entry.hours.start) // len(entry.hours)
-        done = Fraction(work.busy_gpu_seconds(range(measured.start, epoch)), busy)
-        hours = measured.start - entry.hours.start + done * len(measured)
-        return entry.usd6 * hours // len(entry.hours)
+        done = work.busy_gpu_seconds(range(measured.start, epoch))
+        weight = (measured.start - entry.hours.start) * busy + len(measured) * done
+        return entry.usd6 * weight // (len(entry.hours) * busy)

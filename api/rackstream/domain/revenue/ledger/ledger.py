@@ -171,10 +171,12 @@ class Ledger:
 
     @cached_property
     def estimate(self) -> Estimate | None:
-        """None until a real payment has arrived for a past hour."""
+        """None until a real payment has arrived, and if nearly all revenue is overdue."""
         hours = self.basis
         earned = self.earnings.rate(hours)
         if not hours or not self.earnings.usd6(self.life):
+            return None
+        if self.overdue and earned < _MATERIAL * self.overdue.rate:
             return None
         recent = self.life[-WINDOW_HOURS:]
         change = min(self.work.change(hours, recent), Fraction(1))
