@@ -14,6 +14,7 @@ from rackstream.chain.record import directory as directory_module
 from rackstream.chain.record.directory import Directory
 from rackstream.domain.signing.announcements import Announcement
 from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import PeerUnavailable
 from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
@@ -145,3 +146,14 @@ async def test_ask__gateways_are_published__uses_that_of_the_oldest_live_cluster
     assert page.text.count(f">Cluster {live}</a>") == 1
     assert f'data-gateway="{NEW}"' in page.text
     assert NEW in page.headers["Content-Security-Policy"]
+
+
+async def test_publish__refused__gives_the_platforms_reason(client, system, signed, monkeypatch):
+    server = httpx.MockTransport(lambda _: httpx.Response(403, json={"detail": "has no role"}))
+    monkeypatch.setattr(
+        directory_module, "AsyncLimitedClient", lambda: httpx.AsyncClient(transport=server)
+    )
+    directory = Directory(client, system.oracle.address, "https://invest.example")
+
+    with pytest.raises(PeerUnavailable, match=r"the platform at .*has no role.*in a minute"):
+        await directory.publish(signed(OLD, 1))

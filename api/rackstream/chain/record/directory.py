@@ -166,13 +166,12 @@ class Directory:
             return
         try:
             require_safe(httpx.Request("POST", self.url))
-            async with (
-                AsyncLimitedClient() as http,
-                http.stream("POST", self.url, json=announcement.to_json()) as answer,
-            ):
-                answer.raise_for_status()
+            async with AsyncLimitedClient() as http:
+                answer = await http.post(self.url, json=announcement.to_json())
         except httpx.HTTPError as error:
-            raise PeerUnavailable(host_of(self.url), reason_of(error)) from error
+            raise _not_published(self.url, reason_of(error)) from error
+        if not answer.is_success:
+            raise _not_published(self.url, _refusal_in(answer))
 
     async def refresh(self) -> None:
         """Update `reporters` and `reporter_urls`. Raises the chain's errors."""
@@ -253,3 +252,19 @@ class Directory:
             write_atomically(self._path, text.encode(), 0o600)
         except OSError as error:
             _log.warning("the platform's URLs are kept in memory only", reason=str(error))
+
+
+def _refusal_in(answer: httpx.Response) -> str:
+    reason = f"HTTP {answer.status_code}"
+    with suppress(InvalidInput, KeyError):
+        problem = parse_object(parse_json(answer.content, "answer"), "answer")
+        reason += f", {str(problem['detail'])[:300]!r}"
+    if answer.status_code == httpx.codes.FORBIDDEN:
+        reason += ". If you were appointed just now, try again in a minute"
+    return reason
+
+
+def _not_published(url: str, reason: str) -> PeerUnavailable:
+    error = PeerUnavailable(host_of(url), reason)
+    error.reword(f"the platform at {host_of(url)} has not published this: {reason}")
+    return error

@@ -29,7 +29,7 @@ from rackstream.chain.simulation import simulate
 from rackstream.chain.views import TransactionReceipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ChainStuck, ChainUnavailable, Conflict, ContractReverted
-from rackstream.keys import WELL_KNOWN_ACCOUNTS, refuse_well_known
+from rackstream.keys import TEST_ACCOUNTS, refuse_well_known
 from rackstream.kit.cli.connection import Connection, open_platform
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
@@ -198,8 +198,8 @@ class Run(Observer):
         await self.accept(plan)
         if self._recheck is not None:
             await self._recheck()
-        if has_shortcuts(self.platform) and self._sender in WELL_KNOWN_ACCOUNTS:
-            # A plain Anvil funds only ten of the twenty test accounts.
+        if has_shortcuts(self.platform) and self._sender and self._sender in TEST_ACCOUNTS.values():
+            # A plain Anvil funds only the first ten test accounts.
             await give_gas(self.platform.client, self._sender)
         self._do_first()
         is_list = any(step.gas for step in plan.steps)
