@@ -89,6 +89,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await decide("loan", "/cluster/1/loans", "1,000")
     await expect(risks).to_contain_text("No early withdrawal")
 
+    offered.earn(keeper, 100 * USD)
     await run("trade sell 1 --shares 200 --price 100 --hours 720", issuer)
     await decide("cluster", "/cluster/1", "1,000")
     await expect(page.locator(".review .huge")).to_have_text("$1,000.00")

@@ -1,4 +1,4 @@
-"""Portfolio, returns, statement and pages agree on the platform of `rackstream local --aged`.
+"""Portfolio, returns, statement and pages agree in `examples/one_year_later.py`.
 
 The tests follow its story in order, from Dune's default to its sale at a loss.
 """
@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 import rackstream
-from rackstream.dev.local_platform.aged import DEALER, HOLDER, LENDER, live_a_year
+from examples.one_year_later import DEALER, HOLDER, LENDER, live_a_year
 from rackstream.formatting import cents, dollars
 from tests.support.aged_visitor import Visitor
 
@@ -47,6 +47,14 @@ def in_dune(platform, who):
     return position, row
 
 
+def principal_of(platform):
+    """The unpaid principal, as the contract has it."""
+    (loan,) = platform.loan(DUNE).loans
+    abi = platform.contract("Facility", address=loan.loan).abi
+    facility = platform.web3.eth.contract(loan.loan, abi=abi, decode_tuples=True)
+    return facility.functions.loan().call().principalUsd6
+
+
 def statement_of(platform, who):
     year = datetime.now(UTC).year
     return platform.statement(who, first_day=f"{year - 1}-01-01", last_day=f"{year + 2}-12-31")
@@ -64,11 +72,10 @@ def portfolio_page(platform, visitor, who, part):
 
 def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(platform, visitor):
     platform.claim(LENDER).send()
-    (loan,) = platform.loan(DUNE).loans
     lent, row = in_dune(platform, LENDER)
 
     assert lent.is_in_default
-    assert lent.returned_usd6 == pytest.approx(150_000 * USD - loan.principal_usd6, abs=2)
+    assert lent.returned_usd6 == pytest.approx(150_000 * USD - principal_of(platform), abs=2)
     assert lent.income_usd6 == paid_by_dune(platform, "loan interest")
     # The floor is three quarters of $240,000, after 300 of the hardware's 730 days.
     assert row.value_usd6 == pytest.approx(180_000 * USD * 430 / 730, rel=0.002)
@@ -142,7 +149,7 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     received = sum(log.args.value for log in coin.events.Transfer.get_logs(route, from_block=1))
     lent, _ = in_dune(platform, LENDER)
 
-    assert lent.lost_usd6 == loan.principal_usd6 == statement_of(platform, LENDER).losses.usd6
+    assert lent.lost_usd6 == principal_of(platform) == statement_of(platform, LENDER).losses.usd6
     assert lent.income_usd6 == paid_by_dune(platform, "loan interest")
     assert lent.returned_usd6 == paid_by_dune(platform, "loan principal")
     assert lent.current_gain_usd6 == pytest.approx(received - 150_000 * USD, abs=USD)

@@ -98,9 +98,10 @@ async def test_cluster__live_one__shows_income_and_uptime_as_on_chain(browser, m
 
     assert answer.status_code == 200
     assert f"${state.holdersAssigned / USD:,.2f}"[:-1] in answer.text
-    # 28,100 of 28,800 GPU-seconds were available, and 17,500 billable.
+    # 28,100 of 28,800 GPU-seconds were available.
     assert "97.56%" in answer.text
-    assert "<dt>Paid for</dt><dd>4.8<small>GPU-hours" in answer.text
+    tenths = market.scenario.system.oracle.reading(1).billableGpuSeconds // 360
+    assert f"<dt>Paid for</dt><dd>{tenths / 10}<small>GPU-hours" in answer.text
 
 
 async def test_pages__name_with_markup__is_escaped(browser, market):

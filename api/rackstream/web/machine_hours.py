@@ -43,10 +43,6 @@ class MachineHours:
         values = self._percentages(lambda hour: hour.busy_gpu_seconds)
         return _percent_chart("Utilisation", values, (0, 50, 100))
 
-    def paid_time(self) -> str:
-        values = self._percentages(lambda hour: hour.billable_gpu_seconds)
-        return _percent_chart("Paid time", values, (0, 50, 100))
-
     def energy(self) -> str:
         """Draw the energy chart. It is the lowest chart on the page, so it has the time axis."""
         hours = len(self.figures)

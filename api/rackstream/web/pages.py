@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from fractions import Fraction
 from http import HTTPStatus
@@ -24,10 +25,11 @@ from rackstream.errors import (
     RackstreamError,
     StoreUnavailable,
 )
-from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
 from rackstream.features.income.reader import portfolio_page, total
-from rackstream.features.portfolios.positions import total_of
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.positions import Position, held_units, total_of
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.returns.annual import read_annual_return
 from rackstream.features.portfolios.returns.reader import ReturnReader
@@ -43,7 +45,7 @@ from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.service.metrics import CONTENT_TYPE
 from rackstream.service.web.problems import status_of
 from rackstream.statement.income_statement import FIRST_YEAR, parse_period
-from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address
+from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address, ClusterId
 from rackstream.web.errors import NoHoldings
 from rackstream.web.history import account_history
 from rackstream.web.node_states import NodeStateReader
@@ -127,7 +129,7 @@ async def get_portfolio(
         if positions:
             measuring = read_annual_return(site.get(ReturnReader), reading, account, positions)
             annual_return = await in_time("annual return", measuring, _PATIENCE_SECONDS)
-        has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
+        has_any = any([portfolio.rows, positions != [], borrowed, account.leases, account.dues])
         # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or notices or since_block(request)):
             raise NoHoldings(f"{owner} has no shares", value=owner)
@@ -135,16 +137,9 @@ async def get_portfolio(
         account.due_usd6 if account else 0, (Rate(reading.block.time, Fraction()),)
     )
     ready = total([dues, *(row.ready for row in portfolio.rows)])
-    clusters = await reading.by_id(
-        [
-            *(position.cluster_id for position in positions or ()),
-            *(entry.cluster_id for entry in (account.entries if account else ())),
-            *(profile.id for profile in (valuation.holdings if valuation else ())),
-        ]
-    )
     return site.page(
         "portfolio.html",
-        names={number: ClusterPage(cluster, now).name for number, cluster in clusters.items()},
+        names=await _names(reading, account, positions or ()) if account else {},
         reading=reading,
         owner=owner,
         portfolio=portfolio,
@@ -163,6 +158,14 @@ async def get_portfolio(
         origin=str(request.base_url).rstrip("/"),
         rows=ROWS,
     )
+
+
+async def _names(
+    reading: BlockReader, account: AccountReading, positions: Sequence[Position]
+) -> dict[ClusterId, str]:
+    cluster_ids = {*held_units(account), *(entry.cluster_id for entry in account.entries)}
+    clusters = await reading.by_id(cluster_ids | {position.cluster_id for position in positions})
+    return {row.id: ClusterPage(row, reading.block.time).name for row in clusters.values()}
 
 
 @routes.page("/glossary")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import shlex
 import time
 from pathlib import Path
@@ -67,7 +66,6 @@ def _holders(
     help="The folder of that Anvil's deployment record. Default: deployments/.",
 )
 @click.option("--pages", is_flag=True, help="Also serve the web pages.")
-@click.option("--aged", is_flag=True, help="Instead, show four clusters after a simulated year.")
 @click.option("--gateway", is_flag=True, help="Also sell the cluster's inference.")
 @click.option("--model-server", metavar="URL", help="Sell this server's models, not a toy model.")
 def cli(
@@ -76,7 +74,6 @@ def cli(
     node: str | None,
     deployments: Path | None,
     pages: bool,
-    aged: bool,
     gateway: bool,
     model_server: str | None,
     **cluster: Any,
@@ -84,50 +81,32 @@ def cli(
     """Run your own cluster on a local chain, with one reporter, until Ctrl-C.
 
     FILE is a cluster file, as `rackstream cluster template` prints it. Each post to the URL for
-    readings covers one hour. With --aged, the chain is temporary, and the web pages are served.
+    readings covers one hour.
     """
     from rackstream.dev.local_platform.starting import local
     from rackstream.kit.processes import stopped_by_signals
 
     given = {name: value for name, value in cluster.items() if value is not None}
-    if aged and (given or node or deployments):
-        raise click.UsageError("--aged creates its own chain and clusters: leave out their options")
-    chain: dict[str, Any] = {"folder": folder, "node": node, "deployments": deployments}
-    if aged:
-        chain = {"long_run": True}
     click.echo("starting a chain and a reporter", err=True)
     try:
-        with stopped_by_signals(), local(**chain, port=port, quiet=True) as platform:
-            if aged:
-                _show_aged(platform)
-            cluster_id = 1 if aged else _open_cluster(platform, given)
+        with (
+            stopped_by_signals(),
+            local(folder, node=node, deployments=deployments, port=port, quiet=True) as platform,
+        ):
+            cluster_id = _open_cluster(platform, given)
             if gateway or model_server:
                 started = platform.start_gateway(cluster_id, model_server)
                 click.echo(f"API key for {', '.join(started.models)}: {started.api_key}")
-            if not aged:
-                if pages:
-                    platform.start_pages()
-                holder = next(iter(given.get("holders", ["TEST::0"])))
-                _announce(platform, folder, cluster_id, holder)
-            click.echo("\neverything is running; Ctrl-C stops it")
+            if pages:
+                platform.start_pages()
+            _announce(
+                platform, folder, cluster_id, holder=next(iter(given.get("holders", ["TEST::0"])))
+            )
             while True:
                 time.sleep(_CHECK_SECONDS)
                 platform.check()
     except KeyboardInterrupt:
         click.echo("stopped; all processes have ended")
-
-
-def _show_aged(platform: LocalPlatform) -> None:
-    from rackstream.dev.local_platform.aged import HOLDER, LENDER, live_a_year
-
-    # The library would warn of the default in every simulated month.
-    logging.getLogger("rackstream").setLevel(logging.ERROR)
-    for line in live_a_year(platform):
-        click.echo(line, err=True)
-    url = platform.start_pages()
-    click.echo(f"\nclusters  {url}")
-    for role, account in ("a holder", HOLDER), ("a lender", LENDER):
-        click.echo(f"{role}  {url}/portfolio/{platform.as_account(account).address}")
 
 
 def _open_cluster(platform: LocalPlatform, given: dict[str, Any]) -> int:
@@ -158,3 +137,4 @@ def _announce(platform: LocalPlatform, folder: Path, cluster_id: int, holder: st
     click.echo("In that console:")
     click.echo(f"  pay({cluster_id}, 1000, yes=True)\n  distribute({cluster_id}, yes=True)")
     click.echo(f"  advance(days=2)\n  claim({holder!r})")
+    click.echo("\neverything is running; Ctrl-C stops it")

@@ -59,7 +59,7 @@ class HistorySection:
         self.span = span
         self.labels = [span.label(period.start) for period in self._periods]
         self.columns = messages.columns_of(self._periods)
-        self.outages = messages.describe_outages(history.outages)
+        self.outages = messages.describe_outages(history.disruptions)
         self.rents = [period.rent_usd6 for period in self._periods if period.rent_usd6 is not None]
         self.per_share_usd6 = sum(period.per_share_usd6 for period in self._periods)
         self.recent = [day.gpu_time for day in history.days]

@@ -15,10 +15,10 @@ from rackstream.features.clusters.outlook import (
     STAKE_USD6,
     Outlook,
     name_of,
-    return_of,
 )
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.token_terms import TOKEN_KEYS
+from rackstream.features.income.status import describe_hours
 from rackstream.features.outlooks import messages
 from rackstream.features.outlooks.reader import OutlookReader, Prospects
 from rackstream.features.outlooks.schemas import (
@@ -42,8 +42,8 @@ routes: Final = Routes(
     "clusters",
     {
         "case_name": name_of,
-        "return_of": return_of,
         "case_rows": messages.case_rows,
+        "describe_hours": describe_hours,
         "describe_trend": messages.describe_trend,
         "payer_rows": messages.payer_rows,
         "period_of": messages.period_of,

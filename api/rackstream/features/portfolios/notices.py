@@ -100,17 +100,7 @@ class WalletNotices:
         held = +held_units(account)
         offers = await self._open_offers(account)
         pledged = {loan.history.id.cluster_id for loan in account.own_loans if loan.shares}
-        recent = [row for row in account.entries if row.time > account.block.time - NEWS_SECONDS]
-        invested = {
-            *held,
-            *offers,
-            *(row.reading.cluster_id for row in account.subscriptions if row.is_outstanding),
-            # A keeper refunds a failed offering at once, and the subscriber must still learn of it.
-            *(entry.cluster_id for entry in recent if entry.kind is EntryKind.REFUND),
-            *(loan.cluster_id for loan in account.loans if loan.owed_usd6),
-            *(loan.history.id.cluster_id for loan in account.lent),
-            *(sale.cluster_id for sale in account.sales if sale.concerns(owner)),
-        }
+        invested = {*held, *offers, *_financed(account)}
         leased = {lease.cluster_id for lease in account.leases if not lease.is_settled}
         found = [
             notice
@@ -124,18 +114,9 @@ class WalletNotices:
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
         for sale in account.sales:
             found += bid_notices(sale, owner, account.block.time)
-        alerts = {notice.cluster_id for notice in found if notice.severity is ALERT}
-        # Nobody can take an offer in a cluster that is sold.
-        alerts -= {notice.cluster_id for notice in found if notice.kind is Kind.SOLD}
-        return [
-            *_for_voter(found, [due for due in waiting if isinstance(due, WaitingVote)], pledged),
-            *(
-                _warn_offer(owner, offer)
-                for key in offers
-                if key in alerts
-                for offer in offers[key]
-            ),
-        ]
+        found += _warn_offers(owner, offers, found)
+        open_votes = [due for due in waiting if isinstance(due, WaitingVote)]
+        return list(_for_voter(found, open_votes, pledged))
 
     async def _open_offers(self, account: AccountReading) -> dict[ClusterId, list[_Offer]]:
         """Return the account's offers to buy shares or to lend against them, by cluster."""
@@ -197,6 +178,19 @@ class NoticePolls:
         self.get = KeyedCache(read, ENTRIES_KEPT, POLL_SECONDS).get
 
 
+def _financed(account: AccountReading) -> set[ClusterId]:
+    """Find the clusters in which the account has a subscription, a loan or a bid."""
+    recent = [row for row in account.entries if row.time > account.block.time - NEWS_SECONDS]
+    return {
+        *(row.reading.cluster_id for row in account.subscriptions if row.is_outstanding),
+        # A keeper refunds a failed offering at once, and the subscriber must still learn of it.
+        *(entry.cluster_id for entry in recent if entry.kind is EntryKind.REFUND),
+        *(loan.cluster_id for loan in account.loans if loan.owed_usd6),
+        *(loan.history.id.cluster_id for loan in account.lent),
+        *(sale.cluster_id for sale in account.sales if sale.concerns(account.owner)),
+    }
+
+
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
@@ -213,6 +207,15 @@ def _for_voter(
             yield replace(notice, text=f"{notice.text} {hint}")
         elif notice.kind is not Kind.DELEGATION or notice.key in asked:
             yield notice
+
+
+def _warn_offers(
+    owner: Address, offers: dict[ClusterId, list[_Offer]], notices: Sequence[Notice]
+) -> list[Notice]:
+    alerts = {notice.cluster_id for notice in notices if notice.severity is ALERT}
+    # Nobody can take an offer in a cluster that is sold.
+    alerts -= {notice.cluster_id for notice in notices if notice.kind is Kind.SOLD}
+    return [_warn_offer(owner, offer) for key in offers if key in alerts for offer in offers[key]]
 
 
 def _warn_offer(owner: Address, offer: _Offer) -> Notice:

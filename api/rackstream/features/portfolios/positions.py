@@ -104,6 +104,8 @@ class Position:
         waiting_usd6: The income and returned money that has not reached the account yet.
         transferred_usd6, transferred_book_usd6: The worth and the book value of what was
             transferred in, less that of what was transferred out.
+        given_usd6: What transfers have added to a holding that the account has paid for.
+        excluded_usd6: The income and returned money of holdings whose cost is unknown.
         is_cost_known: False if the account holds more or less than it paid for.
         units: The shares held, including pledged shares and those in a loan wallet.
         unbid_units: The shares that no bid would take.
@@ -124,6 +126,8 @@ class Position:
     waiting_usd6: int = 0
     transferred_usd6: int = 0
     transferred_book_usd6: int = 0
+    given_usd6: int = 0
+    excluded_usd6: int = 0
     is_cost_known: bool = True
     units: int = 0
     unbid_units: int = 0
@@ -138,10 +142,12 @@ class Position:
     def with_transfers(self, transfers: Sequence[ValuedTransfer]) -> Position:
         """Keep transfers out of the gain. If the cost stays unknown, the holding has no gain."""
         if self.paid_usd6 and transfers:
+            usd6 = sum(transfer.usd6 for transfer in transfers)
             book_usd6 = sum(transfer.book_usd6 for transfer in transfers)
             return replace(
                 self,
-                transferred_usd6=sum(transfer.usd6 for transfer in transfers),
+                transferred_usd6=usd6,
+                given_usd6=max(usd6, 0),
                 transferred_book_usd6=0 if self.is_cost_known else book_usd6,
             ).with_note("Transfers count at their day’s value.")
         if self.is_cost_known:
@@ -150,6 +156,7 @@ class Position:
             self,
             transferred_usd6=self.worth_usd6 + self._net_cash_usd6,
             transferred_book_usd6=self.book_usd6 + self._net_cash_usd6,
+            excluded_usd6=self.received_usd6,
         ).with_note("The gain excludes this holding: its cost is unknown.")
 
     @property
@@ -167,7 +174,7 @@ class Position:
     @property
     def stake_usd6(self) -> int:
         """The base of percentages: the money invested, plus what was transferred in."""
-        return self.invested_usd6 + max(self.transferred_usd6, 0)
+        return self.invested_usd6 + self.given_usd6
 
     @property
     def current_value_usd6(self) -> int:
@@ -183,7 +190,8 @@ class Position:
     @property
     def paid_back_bps(self) -> int | None:
         """Income and returned money, as a part of the stake. None if nothing was invested."""
-        return self.received_usd6 * BPS // self.stake_usd6 if self.invested_usd6 else None
+        back_usd6 = self.received_usd6 - self.excluded_usd6
+        return back_usd6 * BPS // self.stake_usd6 if self.invested_usd6 else None
 
     @property
     def value_usd6(self) -> int:

@@ -37,7 +37,6 @@ from rackstream.features.portfolios.notices import WalletNotices
 from rackstream.features.portfolios.positions import ClusterValue, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
 from rackstream.features.share_loans.reader.share_value import balance_sheet
-from rackstream.features.trades.holder_income import read_holder_income
 from rackstream.features.trades.orders import Order
 from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
@@ -202,13 +201,10 @@ class PortfolioReader:
         """Return an account's part of a cluster's income per day; None if that is unknown."""
         rows = (row for row in account.page.rows if row.cluster.reading.id == cluster_id)
         units = held_units(account)[cluster_id] - sum(row.account.assigned for row in rows)
-        cluster = await reading.cluster(cluster_id)
-        if not (units and cluster.share) or cluster.registered.status is ClusterStatus.RETIRED:
+        if not units or cluster_id in account.proceeds_usd6:
             return 0
-        shared = self.accounts.notices
-        payers = await shared.payers.find(reading, cluster.id)
-        income = await read_holder_income(reading, cluster, payers, shared.loans)
-        return income.per_day_usd6 * units // cluster.share.supply if income else None
+        values = self.accounts.share_loans.reader.values
+        return await values.income_per_day_down(reading, cluster_id, units)
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
         """Compute the cost, worth and gain of each of the account's holdings, sorted by cluster."""

@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot
+from rackstream.features.portfolios.positions import Position, total_of
 
 USD = SHARE = 10**6
 
@@ -74,3 +75,13 @@ def test_covered_down__quarter_of_a_junior_loan__gets_its_part_of_what_the_senio
     sheet = BalanceSheet(hardware_usd6=280, debts_usd6=[100, 200], forced_sale_usd6=forced_sale)
 
     assert sheet.impaired().covered_down(1, 50) == covered
+
+
+def test_total_of__a_holding_of_unknown_cost__changes_no_gain_and_no_percentage():
+    amounts = {"kind": "shares", "income_usd6": 30, "worth_usd6": 80}
+    bought = Position(cluster_id=1, paid_usd6=100, **amounts)
+    given = Position(cluster_id=2, paid_usd6=0, is_cost_known=False, **amounts).with_transfers([])
+
+    total = total_of([bought, given])
+
+    assert (total.current_gain_usd6, total.stake_usd6, total.paid_back_bps) == (10, 100, 3_000)

@@ -32,42 +32,43 @@ def value_loans(
     def covered_down(sheet: BalanceSheet) -> int:
         return sum(sheet.covered_down(part.seniority, part.lent.owed_usd6) for part in parts)
 
-    loans = [part.lent for part in parts]
-    lendings = [part.lending for part in parts if part.lending]
-    deposits = account.entries_in(cluster.id, EntryKind.LOAN)
-    owed = sum(loan.owed_usd6 for loan in loans)
-    received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
-    interest = sum(lending.interest_usd6 for lending in lendings)
+    owed = sum(part.lent.owed_usd6 for part in parts)
     worth = covered_down(cluster.sheet.impaired())
-    is_in_default = cluster.is_in_default and owed > 0
-    bid = worth
-    lost = 0
-    notes = []
-    if is_in_default:
+    position = replace(
+        _cash_of(account, cluster, parts),
+        book_usd6=covered_down(cluster.sheet),
+        worth_usd6=worth,
+        bid_usd6=worth,
+    )
+    if cluster.is_in_default and owed:
         at_bid = cluster.leading_bid.lenders_usd6 if cluster.leading_bid else 0
-        bid = covered_down(replace(cluster.sheet, hardware_usd6=at_bid))
-        notes.append(f"{cluster.default_note} That covers {cents(worth)} of {cents(owed)} owed.")
-    if cluster.is_retired:
-        lost = min(sum(lending.unpaid_principal_usd6 for lending in lendings), owed - worth)
-    if lost:
-        notes.append(f"{cents(lost)} of the principal stayed unpaid.")
-    if len(lendings) < len(parts):
-        notes.append("Interest and transfers are unknown: the node omits events.")
-    held_units = sum(loan.vault_shares for loan in loans)
+        position = replace(
+            position,
+            bid_usd6=covered_down(replace(cluster.sheet, hardware_usd6=at_bid)),
+            basis=Basis.BOOK if worth < owed else Basis.DUE,
+            is_in_default=True,
+        ).with_note(f"{cluster.default_note} That covers {cents(worth)} of {cents(owed)} owed.")
+    principal = sum(part.lending.unpaid_principal_usd6 for part in parts if part.lending)
+    if cluster.is_retired and (lost := min(principal, owed - worth)):
+        note = f"{cents(lost)} of the principal stayed unpaid."
+        position = replace(position, lost_usd6=lost).with_note(note)
+    if not all(part.lending for part in parts):
+        position = position.with_note("Interest and transfers are unknown: the node omits events.")
+    return position.with_transfers([transfer for part in parts for transfer in part.transfers])
+
+
+def _cash_of(account: AccountReading, cluster: ClusterValue, parts: Sequence[LoanPart]) -> Position:
+    deposits = account.entries_in(cluster.id, EntryKind.LOAN)
+    waiting = sum(part.lent.claimable_usd6 for part in parts)
+    interest = sum(part.lending.interest_usd6 for part in parts if part.lending)
+    held_units = sum(part.lent.vault_shares for part in parts)
     return Position(
         kind=PositionKind.LOAN,
         cluster_id=cluster.id,
         paid_usd6=-sum(entry.usd6 for entry in deposits),
-        returned_usd6=received - interest,
+        returned_usd6=sum(part.lent.claimed_usd6 for part in parts) + waiting - interest,
         income_usd6=interest,
-        book_usd6=covered_down(cluster.sheet),
-        worth_usd6=worth,
-        bid_usd6=bid,
-        lost_usd6=lost,
-        notes=notes,
-        waiting_usd6=sum(loan.claimable_usd6 for loan in loans),
-        is_in_default=is_in_default,
+        waiting_usd6=waiting,
         is_retired=cluster.is_retired,
-        basis=Basis.BOOK if is_in_default and worth < owed else Basis.DUE,
         is_cost_known=held_units == sum(entry.units for entry in deposits),
-    ).with_transfers([transfer for part in parts for transfer in part.transfers])
+    )

@@ -61,6 +61,8 @@ def value_shares(
     for row in account.subscriptions:
         if row.reading.cluster_id == cluster.id:
             position = _with_subscription(position, row)
+    if holding is None and position.paid_usd6:
+        position = position.with_note("Shares count at book value: the node omits events.")
     is_known = units == bought and bool(position.paid_usd6 or not position.income_usd6)
     position = replace(position, is_cost_known=is_known)
     return position.with_transfers(holding.transfers if holding else [])

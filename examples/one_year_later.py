@@ -1,4 +1,4 @@
-"""The story of `rackstream local --aged`: a year of four clusters, one of which fails.
+"""Simulates a year of four clusters, and serves their web pages.
 
 - Aurora is paid daily, has a loan, and is down for ten days. Its rent falls.
 - Borealis is prepaid for two years.
@@ -6,49 +6,46 @@
 - Dune loses its customer, defaults, and is sold for less than its debt.
 """
 
-from __future__ import annotations
-
-from collections.abc import Iterator
+import logging
+import signal
+from contextlib import suppress
 from decimal import Decimal
-from typing import Final
 
-from rackstream.dev.local_platform.client import LocalPlatform
+import rackstream
 
-HOLDER: Final = "TEST::10"
-LENDER: Final = "TEST::11"
-DEALER: Final = "TEST::12"
+HOLDER = "TEST::10"
+LENDER = "TEST::11"
+DEALER = "TEST::12"
 
-_ASKS: Final = {"AUR": 82, "BOR": 85, "CIR": 88}
+ASKS = {"AUR": 82, "BOR": 85, "CIR": 88}
 
 
-def live_a_year(platform: LocalPlatform) -> Iterator[str]:
+def live_a_year(platform):
     """Run the story, and yield a line after each chapter."""
-    _raise(platform, "Aurora", loan_dollars=80_000, rate="10%")
-    _raise(platform, "Borealis")
-    _raise(platform, "Cirrus")
-    _raise(platform, "Dune", held=20, loan_dollars=150_000, rate="13%")
+    raise_money(platform, "Aurora", loan_dollars=80_000, rate="10%")
+    raise_money(platform, "Borealis")
+    raise_money(platform, "Cirrus")
+    raise_money(platform, "Dune", held=20, loan_dollars=150_000, rate="13%")
     platform.as_account(DEALER).prepay("BOR", 220_000, days=730).send()
     yield "four clusters have raised their money"
     for month in range(10):
-        _pass_month(platform, month, [*_ASKS, "DUN"])
+        pass_month(platform, month, [*ASKS, "DUN"])
     yield "after ten months, Dune is in default"
     platform.sell_cluster("DUN", dollars=110_000)
-    _invoice(platform, 10)
+    pay_invoice(platform, 10)
     yield "Dune was sold at auction"
     for investor in HOLDER, LENDER:
         platform.claim(investor).send()
-    _pass_month(platform, 11, list(_ASKS))
+    pass_month(platform, 11, list(ASKS))
     for investor in HOLDER, DEALER:
         platform.fund(investor, 100_000)
-    for symbol, ask in _ASKS.items():
+    for symbol, ask in ASKS.items():
         platform.as_account(DEALER).sell(symbol, 400, price=ask, hours=720).send()
         platform.as_account(DEALER).buy(symbol, 200, price=ask - 6, hours=720).send()
     yield "a year has passed"
 
 
-def _raise(
-    platform: LocalPlatform, name: str, *, held: int = 100, loan_dollars: int = 0, rate: str = ""
-) -> None:
+def raise_money(platform, name, *, held=100, loan_dollars=0, rate=""):
     loan = {"lender": LENDER, "dollars": loan_dollars, "rate": rate, "months": 36}
     platform.create_cluster(
         name,
@@ -64,7 +61,7 @@ def _raise(
     ).send()
 
 
-def _pass_month(platform: LocalPlatform, month: int, symbols: list[str]) -> None:
+def pass_month(platform, month, symbols):
     outage = [0 if month == 4 and day < 10 else 0.99 for day in range(30)]
     rents = {"AUR": Decimal(210 - 2 * month) / 100, "DUN": Decimal(2)}
     platform.simulate(
@@ -74,9 +71,22 @@ def _pass_month(platform: LocalPlatform, month: int, symbols: list[str]) -> None
         utilisation={symbol: 0.1 if symbol == "DUN" and month > 2 else 0.8 for symbol in symbols},
         rent={symbol: rents.get(symbol, 0) for symbol in symbols},
     )
-    _invoice(platform, month)
+    pay_invoice(platform, month)
 
 
-def _invoice(platform: LocalPlatform, month: int) -> None:
+def pay_invoice(platform, month):
     platform.pay("CIR", 9_400, ref=f"invoice-{month + 1}").send()
     platform.distribute("CIR").send()
+
+
+if __name__ == "__main__":
+    logging.getLogger("rackstream").setLevel(logging.ERROR)  # or every month warns of the default
+    with suppress(KeyboardInterrupt), rackstream.local(quiet=True, long_run=True) as platform:
+        for line in live_a_year(platform):
+            print(line, flush=True)
+        url = platform.start_pages()
+        print(f"\nclusters  {url}")
+        for role, account in ("a holder", HOLDER), ("a lender", LENDER):
+            print(f"{role}  {url}/portfolio/{platform.as_account(account).address}")
+        print("\nCtrl-C stops the platform.", flush=True)
+        signal.pause()
