@@ -82,7 +82,7 @@ def test_default__months_without_a_payment__lowers_the_value_and_is_no_bill(plat
     assert in_dune(platform, HOLDER)[1].value_usd6 == 0
     for who, action in (HOLDER, "See the loans"), (LENDER, "Force a sale"):
         page = portfolio_page(platform, visitor, who, action)
-        assert "Dune: in default" in page
+        assert "At risk: Dune (in default)" in page
         assert "Pay $" not in page
     visitor.page("/cluster/4/loans", "Pay the shortfall")
     visitor.page("/", "overdue to lenders")
