@@ -57,7 +57,7 @@ def test_claimable__part_of_the_shares__grows_by_that_part():
     assert amount.a_second == 2
     assert amount.a_day == 172_800
     assert amount.to_come == 7_200
-    assert amount.ends_at == NOW + 3_600
+    assert amount.rates[-1].since == NOW + 3_600
 
 
 def test_claimable__assigned_income__belongs_to_others():

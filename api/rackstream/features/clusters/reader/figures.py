@@ -47,10 +47,6 @@ class GrowingAmount:
             sum((until - since) * usd6 for (since, usd6), (until, _) in pairwise(self.rates))
         )
 
-    @property
-    def ends_at(self) -> int:
-        return self.rates[-1].since
-
     def rate_at(self, second: int) -> Fraction:
         return next(rate.usd6 for rate in reversed(self.rates) if rate.since <= second)
 
