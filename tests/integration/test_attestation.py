@@ -246,7 +246,7 @@ async def test_report__invented_pledged_and_sick_gpus__do_not_count(world, site)
     assert await unproven(world, informed, SECOND_CLUSTER, FIRST_EPOCH) == {
         site.pledged: "its chip counts for cluster 1, which proved it first"
     }
-    with pytest.raises(Conflict, match="counts for cluster 1"):
+    with pytest.raises(Conflict, match="already belongs to cluster 1"):
         held_chips.require_free(informed.url, site.second)
     window = {"from": epoch_start(FIRST_EPOCH), "to": epoch_end(FIRST_EPOCH), "step": 3_600}
     metrics = await world.get(informed, f"/v1/clusters/{CLUSTER}/metrics", **window, byGpu="true")

@@ -177,10 +177,10 @@ async def test_subscribe__step_by_step__approval_then_subscription(server, borro
     poor = await _asked(server, holder, path)
     assert (poor.status_code, poor.json()["detail"]) == (
         409,
-        "10 shares cost $1,000.00, and this address has $0.00.",
+        "10 shares would cost $1,000.00, and this address has $0.00.",
     )
     as_printed = await _asked(server, holder, "subscribe?clusters=1&shares=1,000 shares")
-    assert as_printed.json()["detail"].startswith("1,000 shares cost $100,000.00")
+    assert as_printed.json()["detail"].startswith("1,000 shares would cost $100,000.00")
     mistyped = "0x5aAeb6035F3E94C9b9A09f33669435E7Ef1BeAed"
     refused = await _asked(server, holder, f"payee?clusters=1&payee={mistyped}")
     assert refused.json()["detail"].startswith("This address has a typing error.")

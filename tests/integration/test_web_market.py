@@ -106,7 +106,7 @@ async def test_trade__taken_by_another_while_signing__says_so(server, place):
 
     call = {"to": step["to"], "data": step["data"]}
     outcome = (await server.get(f"{own}/transaction/{tx_hash}", params=call)).json()
-    assert (outcome["hasSucceeded"], "Somebody else took" in outcome["text"]) == (False, True)
+    assert (outcome["hasSucceeded"], "fewer shares left" in outcome["text"]) == (False, True)
 
 
 async def test_lease__outage_and_early_end__adds_up_with_the_balances(server, place):

@@ -297,7 +297,7 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, place):
         (mira, "call", {"clusters": ""}, 409, "cluster ids"),
         (ben, "set-price", {"dollars": "1"}, 409, "Only the borrower"),
         (ben, "buy", {"shares": "100", "shown": 31 * USD}, 409, "The price rose to $90.00"),
-        (ben, "assign", {}, 404, "no such transaction"),
+        (ben, "assign", {}, 404, "action does not exist"),
     ):
         answer = await _ask(server, place, who, action, **fields)
         assert (answer.status_code, words in answer.json()["detail"]) == (status, True), answer.text

@@ -8,7 +8,7 @@ template, a function of the error's fields, or either of them with a hint:
 
 Fields that end in `Usd6`, `At`, `Bps` or `Seconds` are formatted in readable units. Others can name
 their unit: `{amount:usd}`, `{amount:shares}`, `{deadline:time}`, `{rate:bps}`, `{wait:duration}`,
-`{roleId:role}`.
+`{roleId:role}`. `{amount:share_count}` adds the noun, as in "1 share".
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from rackstream.chain import roles
 from rackstream.errors import ContractReverted
-from rackstream.formatting import duration, percent, price, shares, utc
+from rackstream.formatting import duration, percent, price, share_count, shares, utc
 
 Sentence = str | Callable[[Mapping[str, Any]], str]
 Reverts = Mapping[str, Sentence | tuple[Sentence, str]]
@@ -38,6 +38,7 @@ _FEATURES: Final = "rackstream.features"
 _UNITS: Final[Mapping[str, Callable[[int], str]]] = {
     "usd": price,
     "shares": shares,
+    "share_count": share_count,
     "time": utc,
     "bps": lambda bps: percent(bps, 10_000),
     "duration": duration,

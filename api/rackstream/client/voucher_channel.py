@@ -269,7 +269,7 @@ class VoucherChannel:
         if state.spent_usd6 > promised:
             raise OfferRefused(
                 f"the gateway claims that {state.spent_usd6} was spent, but shows vouchers for"
-                f" only {promised}",
+                f" only {promised} (10⁻⁶ dollars)",
                 value=state.spent_usd6,
                 limit=promised,
             )
@@ -327,8 +327,9 @@ class VoucherChannel:
             most = promised + max(offer.amount, 1)
             if asked > most:
                 raise OfferRefused(
-                    f"the gateway asks for {asked} in total, but {promised} is promised and the"
-                    f" request costs {offer.amount}",
+                    f"the gateway asks for {asked} in total, but earlier vouchers cover"
+                    f" {promised} and the"
+                    f" request costs only {offer.amount} (10⁻⁶ dollars)",
                     value=asked,
                     limit=most,
                 )
@@ -360,7 +361,8 @@ class VoucherChannel:
         latest = self._clock.now() + MAX_LOCK_SECONDS
         if until > latest:
             raise OfferRefused(
-                f"the gateway asks for a lock until Unix time {until}; {latest} is the latest",
+                f"the gateway asks to lock your funds until Unix time {until}, but the latest"
+                f" allowed is {latest}",
                 value=until,
                 limit=latest,
             )

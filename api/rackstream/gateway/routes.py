@@ -222,7 +222,9 @@ async def get_statement(request: Request, model: _ModelName) -> dict[str, Any]:
         raise UnknownModel(model, sorted(gateway.fleet.models))
     signed = gateway.fleet.statements.get(model)
     if signed is None:
-        raise NotFound(f"the owner of {model!r} has made no statement", value=model)
+        raise NotFound(
+            f"the owner of {model!r} has published no statement about the model", value=model
+        )
     return signed.to_json()
 
 

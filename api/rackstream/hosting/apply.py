@@ -175,7 +175,8 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
     if not await platform.authority.is_operator(run.address, cluster_id):
         if status not in NOT_LIVE:
             raise Conflict(
-                f"{run.address} is not the operator of cluster {cluster_id}, and `apply` undoes no"
+                f"{run.address} is not the operator of cluster {cluster_id}, and `apply` does not"
+                f" undo a"
                 " revocation. The issuer can appoint it: `rackstream cluster appoint`"
             )
         await run.send(
@@ -316,7 +317,9 @@ async def _ask_platform(run: Run, config: Config, *, needs_registrar: bool) -> N
         )
         if config.platform_file:
             run.say("If the platform takes applications, run `rackstream investor apply` instead.")
-    raise WaitingForPlatform("the cluster is not live yet: run this again when they have done so")
+    raise WaitingForPlatform(
+        "the cluster is not live yet: run this again after the platform has taken the steps above"
+    )
 
 
 def _write_registration(path: Path, config: Config, issuer: str) -> None:

@@ -136,7 +136,7 @@ def init(path: Path, **given: Any) -> None:
         raise click.UsageError("--reporter must begin with http:// or https://")
     sources = [name for name in ("prometheus", "dcgm_url", "amd_url") if given[name]]
     if len(sources) > 1:
-        raise click.UsageError("--prometheus, --dcgm-url and --amd-url exclude each other")
+        raise click.UsageError("--prometheus, --dcgm-url and --amd-url cannot be used together")
     if (given["selector"] or given["token_file"]) and not given["prometheus"]:
         raise click.UsageError("--selector and --token-file need --prometheus")
     with _file_errors():
@@ -153,7 +153,7 @@ def _check_platform(given: dict[str, Any], is_own: bool) -> None:
     is_published = "://" in given["platform"] and given["platform"].endswith(PATH)
     joins = party == "reporter" or given["cluster_id"]
     if party == "founder" and not is_own:
-        raise click.UsageError("--as founder and --platform exclude each other")
+        raise click.UsageError("--as founder and --platform cannot be used together")
     if joins and is_own:
         raise click.UsageError("name the platform to join with --platform")
     if not (is_own or is_published or given["reporters"]):
@@ -169,11 +169,11 @@ def _check_party(given: dict[str, Any]) -> None:
     if has_no_gpus and not given["url"]:
         raise click.UsageError(f"--as {party} needs --url")
     if has_no_gpus and (given["cluster_id"] or given["model_servers"]):
-        raise click.UsageError("--cluster and --model-server are for an operator")
+        raise click.UsageError(f"--cluster and --model-server do not apply to --as {party}")
     if party == "operator" and given["url"] and not given["model_servers"]:
         raise click.UsageError("--url needs --model-server")
     if party != "founder" and (given["stablecoin"] or given["safe"]):
-        raise click.UsageError("--stablecoin and --safe are for a founder")
+        raise click.UsageError("--stablecoin and --safe apply only to --as founder")
 
 
 def _check_node(given: dict[str, Any]) -> None:
@@ -181,7 +181,7 @@ def _check_node(given: dict[str, Any]) -> None:
         raise click.UsageError("--as node needs --cluster")
     if given["account"] or given["model_servers"] or given["url"]:
         raise click.UsageError(
-            "a node only measures: --account, --model-server and --url are for an operator"
+            "a node only measures GPUs: leave out --account, --model-server and --url"
         )
 
 
@@ -418,7 +418,7 @@ def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool)
     from rackstream.kit.cli.run import Mode, start
 
     if to is not None and name != "owner":
-        raise click.UsageError("--to is only for owner")
+        raise click.UsageError("--to applies only to the owner key")
     if to is not None and to.endswith(".json"):
         to = str(Path(to).resolve())
     file = config.read(path)

@@ -492,7 +492,7 @@ def _reporters(document: Mapping[str, Any]) -> tuple[str, ...]:
     is_required = "cluster" in document and "reporter" not in document and not is_published
     urls = _texts(document, "reporters", is_required=is_required)
     if not all(url.startswith(("http://", "https://")) for url in urls):
-        raise InvalidInput("each of reporters must begin with http:// or https://")
+        raise InvalidInput("each URL in reporters must begin with http:// or https://")
     return urls
 
 

@@ -140,7 +140,9 @@ async def _readable(meter: Meter, agent: Mapping[str, str]) -> Hardware:
     finally:
         await meter.close()
     if not readings.gpus:
-        raise SourceUnavailable("; ".join(readings.missing) or "no GPU may be used here")
+        raise SourceUnavailable(
+            "; ".join(readings.missing) or "no usable GPU was found on this machine"
+        )
     return Hardware([gpu.uuid for gpu in readings.gpus], agent, left_out=readings.missing)
 
 

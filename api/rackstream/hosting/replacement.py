@@ -91,11 +91,16 @@ _TRANSFER_GAS: Final = 100_000
 async def replace_key(run: Run, config: Config, name: str, to: str | None) -> None:
     """Replace the named key. For the owner's key, `to` can name an existing account to use."""
     if name not in _key_names(config):
-        raise ConfigurationError(f"{config.path.name} describes no such key", value=name)
+        raise ConfigurationError(
+            f"{config.path.name} has no service that uses the {name} key", value=name
+        )
     if to is not None:
         await _require_usable_account(run, config, to)
     elif name == "owner" and config.account != _OWN_KEY:
-        raise ConfigurationError("the owner is an account of yours: name the new one with --to")
+        raise ConfigurationError(
+            "the owner key is your own account, so no new key is generated: name the new account"
+            " with --to"
+        )
     run.warn(_TERMS[name])
     if name == "gateway":
         due = price(await _collect(run, config, seconds=0))

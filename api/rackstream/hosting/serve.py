@@ -123,7 +123,9 @@ def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
         try:
             fcntl.flock(file, flags)
         except BlockingIOError:
-            raise ConfigurationError(f"another command uses {config.data}: wait for it") from None
+            raise ConfigurationError(
+                f"another command is using {config.data}: wait for it to finish"
+            ) from None
         yield
 
 

@@ -90,7 +90,9 @@ def _snake_case(value: object) -> object:
 def _states(manifest: bytes, progress: bytes, root: bytes, now: int) -> NodeStates:
     gpus = GpuSet.from_manifest(manifest)
     if gpus.root != root:
-        raise Incoherent("the manifest is not the registered one", value=to_hex(gpus.root))
+        raise Incoherent(
+            "the GPU manifest is not the one registered on chain", value=to_hex(gpus.root)
+        )
     agents = _ReportedAgents.model_validate_json(progress).agents
     through_ms = {parse_hex(sent.agent, "agent", 20): sent.through_ms for sent in agents}
     return NodeCensus(GpuTable.of(gpus), through_ms, now).page(0, _LISTED_NODES)

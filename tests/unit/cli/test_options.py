@@ -91,7 +91,7 @@ def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
     done = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
 
     assert done.exit_code == 2
-    assert "--all and --investor exclude each other" in done.stderr
+    assert "--all and --investor cannot be used together" in done.stderr
 
 
 # -- the deployment record ---------------------------------------------------------------------

@@ -229,7 +229,7 @@ def test_deploy__interrupted_before_the_roles__does_not_take_the_deployer_for_th
 
 
 def test_deploy__discard_the_record_of_this_chain__is_refused(record, terminal):
-    assert "is not deleted" in terminal.refused("platform deploy --discard-record")
+    assert "was not deleted" in terminal.refused("platform deploy --discard-record")
     assert Record(record.directory).addresses() == record.addresses()
 
 
@@ -346,7 +346,7 @@ def test_roll_out__test_dollar_on_a_main_network__is_refused_before_anything(
 ):
     monkeypatch.setitem(MAIN_NETWORKS, 31337, "Base")
 
-    with pytest.raises(DeploymentError, match="is Base, where dollars are money"):
+    with pytest.raises(DeploymentError, match="is Base, which uses real money"):
         list(roll_out(deployer, role_holders, None, tmp_path, test_dollar=True))
 
     assert not list(tmp_path.iterdir())

@@ -60,7 +60,7 @@ def test_systemd_unit__path_with_special_characters__is_one_word(path):
 
 
 def test_require_test_network__base__is_refused():
-    with pytest.raises(DeploymentError, match="Base, where dollars are money"):
+    with pytest.raises(DeploymentError, match="Base, which uses real money"):
         require_test_network(8_453)
 
 

@@ -262,7 +262,7 @@ def test_apply__after_revocations__undoes_none(file):
     system.authority.revokeRole(roles.over(roles.OPERATOR, 1), owner, sender=owner)
     nonce = chain.provider.get_nonce(owner)
 
-    assert "undoes no revocation" in run("apply --yes").output
+    assert "does not undo a revocation" in run("apply --yes").output
 
     assert chain.provider.get_nonce(owner) == nonce
 

@@ -98,7 +98,7 @@ def cli(
     rent_usd6 = price_usd6 * 40 // 100 if has_market else None
     if rent_usd6 is not None and not 1 <= rent_usd6 <= UINT32_MAX:
         raise click.BadParameter(
-            f"it makes a rent of {exact_dollars(rent_usd6)} per GPU-hour, which must be"
+            f"this price gives a rent of {exact_dollars(rent_usd6)} per GPU-hour, which must be"
             f" {exact_dollars(1)} to {exact_dollars(UINT32_MAX)}",
             param_hint="--price",
         )

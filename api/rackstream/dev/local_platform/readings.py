@@ -60,7 +60,9 @@ async def report_readings(
         firsts = [(await platform.cluster(gpus.cluster_id)).first_epoch for gpus in clusters]
         if not min(firsts) <= wanted < epoch:
             raise Conflict(
-                f"epoch is {wanted}, but the next one is {epoch}", value=wanted, limit=epoch
+                f"epoch is {wanted}, but the next epoch to report is {epoch}",
+                value=wanted,
+                limit=epoch,
             )
         await agent.finish([gpus.cluster_id for gpus in clusters], wanted)
         repeat = f"This hour was already reported, so nothing changed. The next epoch is {epoch}."
@@ -98,5 +100,5 @@ def _split_epoch(body: bytes) -> tuple[Epoch | None, bytes]:
     dated = [entry for entry in entries if isinstance(entry, dict) and "epoch" in entry]
     epochs = {parse_uint(entry.pop("epoch"), "epoch", UINT32_MAX) for entry in dated}
     if len(epochs) > 1:
-        raise Incoherent("a post covers one hour: give all its readings the same epoch")
+        raise Incoherent("one request covers one hour: give all its readings the same epoch")
     return (Epoch(epochs.pop()), to_json(document)) if epochs else (None, body)

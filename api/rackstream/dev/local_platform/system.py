@@ -190,7 +190,9 @@ class LocalSystem:
         """Go back to the chain's first checkpoint, with empty databases."""
         port = self._temporary_chain("reset")
         if self._branches:
-            raise Conflict("the chain cannot be reset inside a branch: leave its block first")
+            raise Conflict(
+                "the chain cannot be reset inside a branch: leave its `with` block first"
+            )
         self._revert(port, self._snapshot)
         self._snapshot = rpc(port, "evm_snapshot")
         self._folder.prepare()
@@ -232,7 +234,8 @@ class LocalSystem:
         """Return Anvil's port. Raises Conflict if the user may want to keep this chain."""
         if self._options.folder is not None or not isinstance(self._node, Anvil):
             raise Conflict(
-                f"only a temporary chain can be {action}, not a folder's or your own node's"
+                f"only a temporary chain can be {action}, not one that is saved in a folder or"
+                f" runs on your own node"
             )
         return self._node.port
 

@@ -145,7 +145,9 @@ def low_bid(sale: Sale) -> str | None:
 async def pause(platform: Platform) -> str | None:
     """Return a reason to delay closing during a pause of income and for a day after; else None."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
-    reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
+    reason = (
+        f"incoming payments were paused, and could still cure a default: wait until {utc(until)}"
+    )
     return reason if await platform.now() < until else None
 
 

@@ -244,7 +244,9 @@ async def _with_leading_bid(
         amounts = [bid["bidUsd6"] for bid in placed if bid["number"] == number]
         if amounts and (lot is None or amounts[-1] == lot.bid_usd6):
             return events
-    raise ChainError(f"the node leaves out bids of auction {number}; try another", value=number)
+    raise ChainError(
+        f"the RPC node did not return all bids of auction {number}: try another node", value=number
+    )
 
 
 async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:

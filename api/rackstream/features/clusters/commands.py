@@ -138,7 +138,7 @@ async def register(
         run.warn(f"warning: {warning}")
     if file.offering is not None:
         raise click.UsageError(
-            "the file's shares are to be offered ([offering]): use `rackstream offering create`"
+            "the cluster's file has an [offering] section: use `rackstream offering create`"
         )
     if reporter is not None and file.gpus is None:
         raise click.UsageError("--reporter needs gpuManifest in the cluster's file")

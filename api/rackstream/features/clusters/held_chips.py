@@ -33,7 +33,8 @@ def require_free(url: str, gpus: GpuSet) -> None:
         for pdi, cluster_id in holders.items():
             if cluster_id != gpus.cluster_id:
                 raise Conflict(
-                    f"the chip {pdi} counts for cluster {cluster_id}, and would be down here until"
+                    f"the chip {pdi} already belongs to cluster {cluster_id}. Here it would count"
+                    f" as down until"
                     " that cluster's manifest drops it",
                     value=pdi,
                     limit=cluster_id,

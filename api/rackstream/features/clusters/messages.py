@@ -70,7 +70,8 @@ REVERTS: Final[Reverts] = {
         " {clusterId} or the registrar can."
     ),
     "RelatedParties_NotEarlier": lambda error: (
-        f"This wallet is already related since {_hour(error['limit'])}. Only an earlier start can"
+        f"This wallet is already related since {_hour(error['limit'])}. Only an earlier"
+        f" start can"
         " be declared."
     ),
     "RelatedParties_Overlap": lambda error: (
@@ -79,7 +80,7 @@ REVERTS: Final[Reverts] = {
     "RelatedParties_InTheFuture": lambda error: (
         f"A relation cannot start in the future. The latest start is {_hour(error['limit'])}."
     ),
-    "RelatedParties_NotRelated": "{account} has no ongoing relation to cluster {clusterId}.",
+    "RelatedParties_NotRelated": "{account} is not currently a related party of cluster {clusterId}.",
 }
 
 FIXED_ISSUER: Final = (

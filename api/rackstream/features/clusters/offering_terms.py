@@ -517,7 +517,7 @@ def _lock(given: Mapping[str, Any], field: str) -> int:
 def _account(given: Mapping[str, Any], field: str) -> Address:
     address = parse_address(_value(given, field), field)
     if int(address, 16) == 0:
-        raise Malformed(field, address, "an address that somebody has")
+        raise Malformed(field, address, "an address other than the zero address")
     return address
 
 

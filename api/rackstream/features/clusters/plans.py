@@ -203,7 +203,10 @@ async def go_live(
             " with --certificate"
         )
     if vehicle is None and certificate is not None:
-        raise CertificateMismatch(f"cluster {cluster_id} has no Vehicle: leave --certificate out")
+        raise CertificateMismatch(
+            f"cluster {cluster_id} had no offering, so it needs no certificate: leave"
+            f" --certificate out"
+        )
     if (await platform.cluster(cluster_id)).status is ClusterStatus.LIVE:
         return Plan()
     text = f"Take cluster {cluster_id} live."

@@ -53,7 +53,8 @@ def read_token_sales(
         raise Incoherent("at least one throughput must be above 0")
     if sales.rent_down_usd6 > MAX_RENT_USD6:
         raise Incoherent(
-            f"these tokens bring {price(sales.rent_down_usd6)} per GPU-hour, above the limit of"
+            f"these token prices and throughputs earn {price(sales.rent_down_usd6)} per GPU-hour,"
+            f" above the limit of"
             f" {price(MAX_RENT_USD6)}. A throughput is for one GPU and one second",
             value=sales.rent_down_usd6,
             limit=MAX_RENT_USD6,

@@ -13,7 +13,7 @@ from rich.table import Table
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.holders.reader import Holder, Register
 from rackstream.features.shares.messages import describe_ownership
-from rackstream.formatting import LAST_DATE, UNIT, cents, counted, shares, utc
+from rackstream.formatting import LAST_DATE, UNIT, cents, counted, share_count, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
 
 MAX_SHOWN: Final = 50
@@ -41,7 +41,7 @@ def register_table(cluster_id: int, register: Register, *, is_today: bool) -> Ta
 
 def describe_register(register: Register) -> str:
     count = sum(holder.units > 0 for holder in register.holders)
-    text = f"At {utc(register.at)}: {counted(count, 'holder')}, {shares(register.supply)} shares."
+    text = f"At {utc(register.at)}: {counted(count, 'holder')}, {share_count(register.supply)}."
     if unclaimed_usd6 := sum(holder.unclaimed_usd6 or 0 for holder in register.holders):
         text += f" Unclaimed: {cents(unclaimed_usd6)}."
     if others := len(register.holders) - count:

@@ -92,7 +92,8 @@ class Import:
 def _require_sum(usd6: int, expected_usd6: int | None) -> None:
     if usd6 and expected_usd6 is not None and usd6 != expected_usd6:
         raise Conflict(
-            f"the sum to pay is {price(usd6)}, not {price(expected_usd6)}: nothing was sent",
+            f"the sum to pay is {price(usd6)}, but you expected {price(expected_usd6)}: nothing"
+            f" was sent",
             value=usd6,
             limit=expected_usd6,
         )

@@ -49,7 +49,7 @@ REVERTS: Final[Reverts] = {
     ),
     "CapitalProceeds_UnsupportedStablecoin": _DECIMALS,
     "CapitalProceeds_BooksOpen": (
-        "Cluster {clusterId} is not retired. Only a retired cluster takes proceeds."
+        "Cluster {clusterId} is not retired. Only a retired cluster can receive sale proceeds."
     ),
     "CapitalProceeds_NoHolders": "Cluster {clusterId} has no holders who could receive proceeds.",
     "CapitalProceeds_ZeroAmount": _ZERO,

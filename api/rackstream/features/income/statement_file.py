@@ -45,7 +45,7 @@ def read_statement(
         start, rest = _opened(path, _lenient_columns(), finding)
     if is_vast(start):
         if choices.conditions:
-            raise TableRefused("--where is for tables: use --machine")
+            raise TableRefused("--where does not apply to Vast.ai's earnings: use --machine")
         return read_earnings(chain(start, rest), set(machines), today)
     if machines:
         raise TableRefused("--machine is for Vast.ai's earnings: use --where COLUMN=VALUE")

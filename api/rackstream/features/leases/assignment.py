@@ -35,7 +35,8 @@ async def checked_gpus(
     spec, _ = await platform.registry.spec_at(lease.cluster_id, from_epoch)
     if registered.root != spec.gpu_set_root:
         raise LeaseRefused(
-            f"cluster {lease.cluster_id} has another GPU manifest at {hour_text(from_epoch)}"
+            f"this GPU manifest is not the one registered for cluster {lease.cluster_id} at"
+            f" {hour_text(from_epoch)}"
         )
     if len(uuids) > lease.gpus:
         raise Oversized(f"GPUs for lease {lease.lease_id}", len(uuids), lease.gpus)

@@ -145,7 +145,7 @@ async def offer(
 
     end_fee_bps, finer = divmod(end_fee, _MILLIONTHS_A_BPS)
     if finer or end_fee_bps > BPS:
-        raise click.UsageError("--end-fee is 0 to 100 percent, with two decimals at most")
+        raise click.UsageError("--end-fee must be 0 to 100 percent, with two decimals at most")
     plan = await plans.plan_offer(
         run.platform,
         run.address,
@@ -201,7 +201,9 @@ async def rent(
     from rackstream.features.leases import files, plans
 
     if ssh_key is not None and run.mode.sender is not None:
-        raise click.UsageError("with --from, rent first, then use `lease set-key` for --ssh-key")
+        raise click.UsageError(
+            "--ssh-key cannot be used with --from: rent first, then run `rackstream lease set-key`"
+        )
     platform = run.platform
     key = None if ssh_key is None else files.read_ssh_key(ssh_key)
     terms_hash = None if terms is None else sha256_of(terms)

@@ -206,7 +206,9 @@ async def plan_spare(platform: Platform, sender: Address, spare: Address, *, all
     """Plan to let a spare wallet transfer all of the sender's leases, or to revoke that."""
     contract = platform.get(Leases)
     if spare == sender:
-        raise LeaseRefused(f"the spare wallet must be another wallet than {sender}", value=spare)
+        raise LeaseRefused(
+            f"the spare wallet must be different from your own, {sender}", value=spare
+        )
     if await contract.read("isApprovedForAll", sender, spare) == allowed:
         return Plan(note=f"{spare} is {'already' if allowed else 'not'} your spare wallet")
     text = f"{'Name' if allowed else 'Revoke'} {spare} as the spare wallet for your leases."
@@ -305,7 +307,7 @@ def _require_within_offer(
         )
     if hours.start < first or hours.stop > offer.until_epoch:
         raise LeaseRefused(
-            f"the offer has the {offer.until_epoch - first:,} hours from {hour_text(first)} to"
+            f"the offer covers the {offer.until_epoch - first:,} hours from {hour_text(first)} to"
             f" {hour_text(offer.until_epoch)}, not {hour_text(hours.start)} to"
             f" {hour_text(hours.stop)}",
             value=[hours.start, hours.stop],
@@ -313,7 +315,8 @@ def _require_within_offer(
         )
     if len(hours) < offer.min_hours:
         raise LeaseRefused(
-            f"the shortest lease has {offer.min_hours:,} hours, not {len(hours):,}",
+            f"a lease under this offer must last at least {offer.min_hours:,} hours, not"
+            f" {len(hours):,}",
             value=len(hours),
             limit=offer.min_hours,
         )

@@ -101,7 +101,9 @@ async def get_refinance(
         count = parse_whole(periods, "The periods")
         day_count = parse_whole(days, "The days", "day")
     if not (1 <= count <= 120 and 1 <= day_count <= 729):
-        raise TransactionRefused("A loan has 1 to 120 periods, and 1 to 729 days to lend.")
+        raise TransactionRefused(
+            "A loan must have 1 to 120 repayment periods, and be open to lenders for 1 to 729 days."
+        )
     call = await borrowing.refinancing(
         platform,
         cluster_id,
@@ -124,7 +126,9 @@ async def get_consent(request: Request, clusters: str, call: str, answer: str) -
         return await simulated_step(request, consents.execute, cluster_id, call)
     planner = {"agree": consents.agree, "object": consents.object_to}.get(answer)
     if planner is None:
-        raise TransactionRefused("Agree, object or execute.", value=answer)
+        raise TransactionRefused(
+            "Choose whether to agree to the change, object to it or execute it.", value=answer
+        )
     found = await find_call(site_of(request).platform, cluster_id, call)
     return await simulated_step(request, planner, cluster_id, VehicleCall(found.target, found.data))
 
@@ -151,7 +155,7 @@ async def get_loan_quote(
     found = await site.get(LoanCache).loans(reading, parse_clusters(clusters)[0])
     loan = dict(enumerate(found.loans if found else (), start=1)).get(number)
     if loan is None or not loan.lendable_usd6:
-        raise TransactionRefused("This loan takes no money now.", value=rank)
+        raise TransactionRefused("This loan is not accepting deposits now.", value=rank)
     back = cents(back_usd6(loan, usd6))
     return wallet_answer(text=f"For {cents(usd6)}, you get about {back} if it is repaid.")
 

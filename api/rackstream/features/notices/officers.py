@@ -15,7 +15,7 @@ from rackstream.features.platform.known_issues import blocks_everywhere, single_
 from rackstream.features.platform.reader import RoleReader
 from rackstream.features.shares.contract import Order, OrderKind
 from rackstream.features.shares.reader import OpenOrderReader
-from rackstream.formatting import shares, utc
+from rackstream.formatting import share_count, utc
 from rackstream.types import Address, ClusterId
 
 _GLOSSARY: Final = "/glossary#legal-order"
@@ -89,7 +89,7 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
     at = orders[0].executable_at
     last = orders[-1].order_id
     text = (
-        f"Legal orders can move {shares(sum(order.amount for order in orders))} shares by force"
+        f"Legal orders can move {share_count(sum(order.amount for order in orders))} by force"
         f" from {utc(at)} on, unless the holders cancel them by a vote, which takes up to 12 days."
     )
     command = f"rackstream vote propose {cluster_id} --cancel-transfers {last}"

@@ -190,7 +190,7 @@ async def refund(
     from rackstream.kit import multicall
 
     if everybody and investor is not None:
-        raise click.UsageError("--all and --investor exclude each other")
+        raise click.UsageError("--all and --investor cannot be used together")
     if not everybody:
         plan = await plans.refund(run.platform, run.address, cluster_id, investor, pay_lost_wallet)
         _say_refunds(run, await run.send(plan))

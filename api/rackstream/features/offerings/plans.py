@@ -87,7 +87,8 @@ async def subscribe(
             raise
     if (held := await platform.stablecoin.balance_of(sender)) < cost:
         raise TransactionRefused(
-            f"{counted(shares, 'share')} cost {price(cost)}, and this address has {price(held)}.",
+            f"{counted(shares, 'share')} would cost {price(cost)}, and this address has"
+            f" {price(held)}.",
             value=cost,
             limit=held,
         )

@@ -110,7 +110,7 @@ class GatewayReader:
         if answer.status_code == httpx.codes.NOT_FOUND:
             return None
         if answer.status_code not in (httpx.codes.OK, also):
-            raise self._unavailable(f"status {answer.status_code}")
+            raise self._unavailable(f"it answered with HTTP status {answer.status_code}")
         return answer.content
 
     async def _read_catalogue(self) -> Catalogue:
@@ -118,14 +118,14 @@ class GatewayReader:
         try:
             models = _Models.model_validate_json(answer)
         except ValidationError as error:
-            raise self._unavailable("its answer is not that of a gateway") from error
+            raise self._unavailable("its response does not look like a gateway's") from error
         return Catalogue(account_in(answer) or await self._find_account(), models.data)
 
     async def _find_account(self) -> Address:
         for path in ACCOUNT_PATHS:
             if account := account_in(await self.get(path, httpx.codes.SERVICE_UNAVAILABLE) or b""):
                 return account
-        raise self._unavailable("no answer names a gateway's account")
+        raise self._unavailable("no response contains the gateway's address")
 
     def _unavailable(self, reason: str) -> GatewayUnavailable:
         return GatewayUnavailable(host_of(self.url or ""), reason)

@@ -43,7 +43,9 @@ REVERTS: Final[Reverts] = {
         _BALANCE,
     ),
     "InferencePayments_NoSuchPlace": _NO_SUCH_PLACE,
-    "InferencePayments_NotAscending": "The works must be sorted by cluster, then by model.",
+    "InferencePayments_NotAscending": (
+        "The payment’s entries must be sorted by cluster, then by model."
+    ),
     "InferencePayments_NotEarning": "Cluster {clusterId} is not live yet, so it cannot be paid.",
     "InferencePayments_NothingLocked": "Gateway {gateway} has locked nothing for the key {key}.",
     "InferencePayments_NothingOwed": "Cluster {clusterId} is owed nothing for these receipts.",
@@ -67,7 +69,7 @@ REVERTS: Final[Reverts] = {
     ),
     "InferencePayments_ZeroAddress": _ZERO_ADDRESS,
     "InferencePayments_ZeroAmount": "The amount must be above zero.",
-    "InferencePayments_ZeroRoot": "The payment needs the root of its receipts.",
+    "InferencePayments_ZeroRoot": "The payment needs the Merkle root of its receipts.",
     "ModelRegistry_InvalidName": "A model’s name must be 1 to {limit} printable ASCII characters.",
     "ModelRegistry_NotTheOwner": "Only the model’s owner, {owner}, can change it.",
     "ModelRegistry_OverLimit": "A royalty of {royaltyBps} is above the limit of {limit:bps}.",

@@ -129,7 +129,8 @@ class ReceiptReader:
         found = signed.statement
         if found.name != model:
             raise Incoherent(
-                f"the statement is about {found.name!r}, the receipt about {model!r}",
+                f"the model owner's statement is about {found.name!r}, but the receipt is about"
+                f" {model!r}",
                 value=found.name,
                 limit=model,
             )

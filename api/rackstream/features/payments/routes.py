@@ -159,7 +159,7 @@ async def _session(
     site = site_of(request)
     gateway = site.get(GatewayReader)
     if gateway.url is None:
-        raise TransactionRefused("These pages have no gateway.")
+        raise TransactionRefused("This site is not connected to a gateway.")
     until = await site.platform.now() + days * SECONDS_A_DAY
     return parse_address(key, "key"), (await gateway.catalogue()).account, limit_usd6, until
 
@@ -181,7 +181,9 @@ async def receipt_page(request: Request, receipt_id: str) -> Response:
     site = site_of(request)
     try:
         if (gateway := site.get(GatewayReader)).url is None:
-            raise NotFound("These pages have no gateway to ask for a receipt. Paste the receipt.")
+            raise NotFound(
+                "This site has no gateway to look up receipts. Paste the whole receipt instead."
+            )
         proven = _parse_receipt(await gateway.receipt(receipt_id))
         statement = await gateway.statement(proven.receipt.model)
         visitor = _visitor(request.query_params.get("for", ""))

@@ -121,10 +121,12 @@ async def deploy(
 
     if test_dollar and stablecoin is not None:
         raise click.UsageError(
-            f"{option('stablecoin')} and {option('test_dollar')} exclude each other"
+            f"{option('stablecoin')} and {option('test_dollar')} cannot be used together"
         )
     if release is not None and unreleased:
-        raise click.UsageError(f"{option('release')} and {option('unreleased')} exclude each other")
+        raise click.UsageError(
+            f"{option('release')} and {option('unreleased')} cannot be used together"
+        )
     opened = run.platform
     sender = run.address
     platform = run.platform = Platform(
@@ -172,7 +174,7 @@ async def _open_record(run: Run, discard: bool) -> None:
     if discard:
         if not await verification.is_of_another_local_chain(platform):
             raise DeploymentError(
-                f"{path} is not deleted: its contracts exist, or the chain is not local"
+                f"{path} was not deleted: its contracts still exist, or the chain is not local"
             )
         run.warn(f"This replaces {path}, the record of an earlier local chain.")
         platform.deployment = deployments.new(platform.chain_id)

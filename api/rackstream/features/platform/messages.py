@@ -48,8 +48,8 @@ REVERTS: Final[Reverts] = {
     "AccessManagerUnauthorizedCall": ("{caller} does not have the role that this needs.", _STATUS),
     "AccessManagerUnauthorizedCancel": "{msgsender} may not cancel a call of {caller}.",
     "AccessManagedRequiredDelay": "{caller} must announce this {delay:duration} in advance.",
-    "AccessManagerNotScheduled": "This call needs notice, and none was given.",
-    "AccessManagerNotReady": "The notice of this call has not ended yet.",
+    "AccessManagerNotScheduled": "This call must be announced in advance, and it was not.",
+    "AccessManagerNotReady": "The notice period of this call has not ended yet.",
     "AccessManagerAlreadyScheduled": "Notice of this call was already given.",
     "AccessManagerExpired": "The notice of this call has expired. Give it again.",
     "AccessManagerLockedRole": "The role “{roleId:role}” cannot be changed.",
@@ -66,7 +66,7 @@ REVERTS: Final[Reverts] = {
     "SafeCastOverflowedUintDowncast": "The number {value:,} is too large: it must fit {bits} bits.",
     "ERC20InsufficientBalance": "{sender} has {balance:shares}, and this needs {needed:shares}.",
     "ERC20InsufficientAllowance": (
-        "{spender} may move {allowance:shares}, and this needs {needed:shares}."
+        "The allowance of {spender} is {allowance:shares}, and this needs {needed:shares}."
     ),
     "ERC20InvalidReceiver": "{receiver} cannot receive tokens.",
     "ERC20InvalidSpender": "{spender} cannot be given an allowance.",

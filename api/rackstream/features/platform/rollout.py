@@ -79,7 +79,7 @@ def require_test_network(chain_id: int, advice: str) -> None:
     """Raise DeploymentError with `advice` unless the chain is a test network."""
     if chain_id in MAIN_NETWORKS:
         raise DeploymentError(
-            f"chain {chain_id} is {MAIN_NETWORKS[chain_id]}, where dollars are money. {advice}",
+            f"chain {chain_id} is {MAIN_NETWORKS[chain_id]}, which uses real money. {advice}",
             value=chain_id,
         )
 
@@ -312,5 +312,5 @@ async def _grant_calls(
 def _holder(role: str, address: str) -> Address:
     checked = parse_address(address, role)
     if not int(checked, 16):
-        raise DeploymentError(f"{role}: nobody can use a role of the zero address", value=address)
+        raise DeploymentError(f"{role}: a role cannot be given to the zero address", value=address)
     return checked

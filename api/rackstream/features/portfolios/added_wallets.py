@@ -65,5 +65,7 @@ class AddedWallets:
         )
         blocks = [event.log.block_number async for event in events]
         if not blocks:
-            raise Unavailable(f"the node has no event with the admission of {wallet}")
+            raise Unavailable(
+                f"the RPC node did not return the admission of {wallet}: try another node"
+            )
         return (await self._platform.client.block(blocks[-1])).time

@@ -301,7 +301,8 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
         replacement = event.fields["replacement"]
         if lost == holder:
             raise NotFound(
-                f"{holder} was lost, and {replacement} has its income: ask for that wallet",
+                f"the wallet {holder} was lost, and {replacement} has its income: use that"
+                f" address instead",
                 value=holder,
                 limit=replacement,
             )

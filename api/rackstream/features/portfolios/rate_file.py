@@ -116,7 +116,9 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
     per_dollar: dict[date, Fraction] = {}
     for row, rate in by_row.items():
         if per_dollar.setdefault(days[row], rate) != rate:
-            raise TableRefused(f"a second rate for {days[row]}: use daily rates", row=row)
+            raise TableRefused(
+                f"the file has a second rate for {days[row]}: use daily rates", row=row
+            )
     return DailyRates(code, f"{path.name} ({source})", per_dollar, is_ecb) if per_dollar else None
 
 

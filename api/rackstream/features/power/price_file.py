@@ -181,7 +181,10 @@ class _Prices:
         self.notes += parser.notes
         self._date_order = parser.column.date_order
         if self.by_time and is_end != self.is_end:
-            raise TableRefused("one sheet has the starts of intervals and another their ends")
+            raise TableRefused(
+                "one sheet gives the start time of each interval, and another the end time: use"
+                " the same in all sheets"
+            )
         self.is_end = is_end
         if is_end:
             self.notes.append(f"The times in column {name} were read as the ends of intervals.")

@@ -103,7 +103,7 @@ async def read_bill(
         if epoch in epochs:
             metered_wh[epoch] = ClusterFigures.unpack(event.fields["figures"]).energy_wh
     if not metered_wh:
-        raise NotFound(f"cluster {cluster_id} has no final hour {period_of(epochs)}")
+        raise NotFound(f"cluster {cluster_id} has no finalised measurements {period_of(epochs)}")
     hourly = prices.hourly(range(min(metered_wh), max(metered_wh) + 1))
     hours = []
     spec_from = epochs.stop

@@ -39,7 +39,9 @@ class Draft:
 def refund_choice(refund_to: Address | None, *, no_refund: bool) -> Address | None:
     """Combine the user's two options into a draft's `refund_to`. Raises InvalidInput."""
     if no_refund and refund_to:
-        raise InvalidInput(f"{option('refund_to')} and {option('no_refund')} exclude each other")
+        raise InvalidInput(
+            f"{option('refund_to')} and {option('no_refund')} cannot be used together"
+        )
     return ZERO_ADDRESS if no_refund else refund_to
 
 

@@ -181,10 +181,10 @@ REVERTS: Final[Reverts] = {
     "ReporterRegistry_BondTooLarge": "A bond of {bondUsd6} is above the limit of {limitUsd6}.",
     "ReporterRegistry_Short": _SHORT,
     "ReporterRegistry_OperatorCount": _COUNT,
-    "ReporterRegistry_Duplicate": "{operator} is in the set twice.",
+    "ReporterRegistry_Duplicate": "{operator} is in the set of reporters twice.",
     "ReporterRegistry_Exiting": "{operator} is leaving, and can withdraw its bond from {exitAt}.",
     "ReporterRegistry_SetPending": (
-        "Another set is scheduled for {dueAt}. Activate or cancel it first.",
+        "Another set of reporters is scheduled for {dueAt}. Activate or cancel it first.",
         _LIST,
     ),
     "ReporterRegistry_NoSetPending": "No set of reporters is scheduled.",
@@ -206,12 +206,16 @@ REVERTS: Final[Reverts] = {
     "ReporterRegistry_NothingOwed": _NOTHING_OWED,
     "Disputes_UnsupportedStablecoin": _STABLECOIN,
     "Disputes_ZeroAddress": _ZERO,
-    "Disputes_StatementLength": "A statement has {minimum} to {maximum:,} bytes, not {length:,}.",
+    "Disputes_StatementLength": (
+        "A statement must have {minimum} to {maximum:,} bytes, not {length:,}."
+    ),
     "Disputes_Disputed": (f"{_FIGURES} were already disputed.", _CASE),
     "Disputes_NotOpen": (f"{_FIGURES} have no open dispute.", _CASE),
     "Disputes_OtherReport": "The dispute is about the report {disputed}, not {root}.",
     "Disputes_NotBound": "The proof does not lead from these metrics to the report {root}.",
-    "Disputes_SameFigures": "The report commits to exactly the posted metrics.",
+    "Disputes_SameFigures": (
+        "The report commits to exactly the posted metrics, so this proof refutes nothing."
+    ),
     "Disputes_WithinHardware": (
         "The posted {energyWh:,} Wh are within the {limitWh:,} Wh that the hardware can draw."
     ),
@@ -242,11 +246,13 @@ REVERTS: Final[Reverts] = {
     "MetricsOracle_NoQuorum": "The report has {signatures} signatures, and needs {quorum}.",
     "MetricsOracle_NotAReporter": "Signature {index} is by {signer}, which is not a reporter.",
     "MetricsOracle_DuplicateSigner": "{signer} signed the report twice.",
-    "MetricsOracle_SignaturesMalformed": "Signatures have 65 bytes each, not {length:,} in all.",
+    "MetricsOracle_SignaturesMalformed": (
+        "The signatures total {length:,} bytes, but each must have 65."
+    ),
     "MetricsOracle_EpochNotOver": "Epoch {epoch} does not end until {endsAt}.",
     "MetricsOracle_Replayed": "The report {root} was already posted.",
     "MetricsOracle_NoFigures": "The report has no metrics.",
-    "MetricsOracle_ZeroRoot": "The report has no root.",
+    "MetricsOracle_ZeroRoot": "The report has no Merkle root.",
     "MetricsOracle_ZeroEpoch": "No cluster is measured in epoch 0.",
     "MetricsOracle_Incoherent": "The metrics at index {index} contradict themselves.",
     "MetricsOracle_NotAscending": "Cluster {clusterId} is repeated or out of order in the report.",

@@ -65,7 +65,7 @@ async def _fetch(url: str, path: str, timeout_seconds: float) -> GatewaySales | 
     except (TimeoutError, httpx.InvalidURL) as error:
         raise GatewayUnavailable(host_of(url), reason_of(error)) from error
     except ValidationError as error:
-        raise GatewayUnavailable(host_of(url), "its answer is no list of sales") from error
+        raise GatewayUnavailable(host_of(url), "its answer is not a list of sales") from error
     finally:
         await gateway.close()
 

@@ -195,19 +195,21 @@ REVERTS: Final[Reverts] = {
     "ShareLoans_InvalidLender": lambda f: f"{f['lender']} cannot be a lender.",
     "ShareLoans_WalletNotAttested": lambda f: not_attested(f["wallet"]),
     "ShareLoans_TooSmall": lambda f: f"The loan must be at least {price(f['minimumUsd6'])}.",
-    "ShareLoans_OverLimit": lambda f: f"The shares support at most {price(f['limitUsd6'])}.",
+    "ShareLoans_OverLimit": lambda f: (
+        f"You can borrow at most {price(f['limitUsd6'])} against these shares."
+    ),
     "ShareLoans_PaymentShort": "The stablecoin moved {receivedUsd6} instead of {amountUsd6}.",
     "ShareLoans_NoDebt": NO_DEBT,
     "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} are still owed.",
     "ShareLoans_NothingToCollect": "The loan wallet has nothing that could be paid now.",
     "ShareLoans_NoCollateral": "The loan wallet has no shares that could move.",
-    "ShareLoans_NothingOwed": "No payment waits for this lender.",
+    "ShareLoans_NothingOwed": "This lender has no payment to claim.",
     "ShareLoans_AlreadyCalled": lambda f: (
         f"The loan is already called. Its notice ends at {utc(f['noticeEndsAt'])}."
     ),
-    "ShareLoans_NotCalled": "The loan is not called.",
+    "ShareLoans_NotCalled": "The lender has not called the loan for repayment.",
     "ShareLoans_TooEarly": lambda f: f"The price can be lowered from {utc(f['lowerFromAt'])}.",
-    "ShareLoans_CollateralFrozen": "The price stands while shares are frozen or locked.",
+    "ShareLoans_CollateralFrozen": "The price cannot be lowered while shares are frozen or locked.",
     "ShareLoans_AtFloor": lambda f: (
         f"The price is at its floor of {price(f['floorUsd6PerShare'])}. A lender who would accept"
         " less forgives part of the loan."

@@ -239,7 +239,7 @@ async def get_buy(request: Request, shares: str = "", shown: str = "") -> Respon
 async def get_action(request: Request, action: str) -> Response:
     """Plan a transaction on a loan that needs no further input, such as collect or release."""
     if action not in _WITHOUT_FIELDS:
-        raise NotFound("A loan has no such transaction.", value=action)
+        raise NotFound("This action does not exist for a loan against shares.", value=action)
     return await next_step(request, await _WITHOUT_FIELDS[action](*await _loan(request)))
 
 

@@ -29,7 +29,9 @@ async def apply(
     from eth_account.messages import encode_defunct
 
     if not isinstance(signer, KeySigner):
-        raise ConfigurationError(f"this account cannot sign in here: apply at {page_url}")
+        raise ConfigurationError(
+            f"this account has no local key to sign in with: apply at {page_url}"
+        )
     scheme, host, *_ = urlsplit(page_url)
     origin = f"{scheme}://{host}"
     async with AsyncLimitedClient(max_bytes=_MAX_ANSWER_BYTES, timeout=_TIMEOUT_SECONDS) as http:

@@ -16,7 +16,7 @@ from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.shares import messages, reader
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.shares.wallet_lists import BadRows
-from rackstream.formatting import counted, shares
+from rackstream.formatting import counted, share_count, shares
 from rackstream.types import Address
 
 BATCH: Final = 100
@@ -51,7 +51,7 @@ async def issue(
             missing[wallet] = allocation - issued[wallet]
         elif issued[wallet] > allocation:
             message = (
-                f"{wallet} already received {shares(issued[wallet])} shares of cluster"
+                f"{wallet} already received {share_count(issued[wallet])} of cluster"
                 f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
                 " totals"
             )
@@ -71,7 +71,7 @@ async def issue(
     for wallets in in_batches(list(missing), BATCH):
         amounts = [missing[wallet] for wallet in wallets]
         text = (
-            f"Issue {shares(sum(amounts))} shares of cluster {cluster_id} to"
+            f"Issue {share_count(sum(amounts))} of cluster {cluster_id} to"
             f" {counted(len(wallets), 'wallet')}."
         )
         step = share.step("issue", wallets, amounts, text=text)
@@ -85,7 +85,7 @@ async def issue(
 def issue_terms(amounts: Mapping[Address, int]) -> list[str]:
     is_long = len(amounts) > _MAX_LISTED
     listed = islice(amounts.items(), _LISTED_OF_MANY if is_long else None)
-    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in listed]
+    terms = [f"{wallet} receives {share_count(amount)}." for wallet, amount in listed]
     if is_long:
         terms.append(
             f"With the rest of the list, {len(amounts):,} wallets receive"

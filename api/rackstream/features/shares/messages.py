@@ -146,9 +146,9 @@ REVERTS: Final[Reverts] = {
         "{account} cannot receive shares: it is not admitted as an investor, or was replaced as a"
         " lost wallet. " + HOW_TO_APPLY
     ),
-    "ERC7943CannotTransfer": "{amount:shares} shares cannot move from {from} to {to}.",
+    "ERC7943CannotTransfer": "{amount:share_count} cannot move from {from} to {to}.",
     "ERC7943InsufficientUnfrozenBalance": (
-        "This needs {amount:shares} shares, and only {unfrozen:shares} of {account} are not frozen."
+        "This needs {amount:share_count}, and only {unfrozen:shares} of {account} are not frozen."
     ),
     "IdentityRegistry_NotAProvider": (
         "{account} is not a KYC provider, so it cannot admit investors.",
@@ -180,17 +180,17 @@ REVERTS: Final[Reverts] = {
         "{account} cannot receive these shares: the issuer has excluded its country, {country}."
     ),
     "HoldingRules_BelowMinimum": (
-        "{account} would hold {holding:shares} shares. The minimum is {minimum:shares}."
+        "{account} would hold {holding:share_count}. The minimum is {minimum:shares}."
     ),
     "HoldingRules_AboveMaximum": (
-        "{account} would hold {holding:shares} shares. The maximum is {maximum:shares}."
+        "{account} would hold {holding:share_count}. The maximum is {maximum:shares}."
     ),
     "HoldingRules_TooManyHolders": "The share would have {holders} holders. The limit is {limit}.",
     "HoldingRules_LockExtended": lambda error: (
         f"Issued shares cannot be locked longer, until {utc(error['day'] * SECONDS_A_DAY)}."
     ),
     "HoldingRules_LimitsCross": (
-        "The minimum of {minimum:shares} shares is above the maximum of {maximum:shares}."
+        "The minimum of {minimum:share_count} is above the maximum of {maximum:shares}."
     ),
     "HoldingRules_CountryOutOfRange": _BAD_COUNTRY,
     "HoldingRules_NothingScheduled": "No change of this share’s limits is scheduled.",
@@ -206,13 +206,13 @@ REVERTS: Final[Reverts] = {
         "Cluster {clusterId} is retired and its books are closed, so its shares no longer move."
     ),
     "ClusterShare_OverAuthorised": (
-        "{amount:shares} shares cannot be issued: {limit:shares} authorised shares are left."
+        "{amount:share_count} cannot be issued: {limit:shares} authorised shares are left."
     ),
     "ClusterShare_SupplyTooSmall": (
-        "Only {supply:shares} shares would exist. The minimum is {minimum:shares}."
+        "Only {supply:share_count} would exist. The minimum is {minimum:shares}."
     ),
     "ClusterShare_InsufficientAvailable": (
-        "This needs {amount:shares} shares, and {account} has {available:shares} that are neither"
+        "This needs {amount:share_count}, and {account} has {available:shares} that are neither"
         " pledged nor frozen."
     ),
     "ClusterShare_FundingShort": "Only {received:usd} of {amountUsd6} reached the share.",
@@ -231,7 +231,8 @@ REVERTS: Final[Reverts] = {
     ),
     "ClusterShare_LengthMismatch": "The list has {accounts} wallets, but {amounts} amounts.",
     "ClusterShare_NotAnEncumbrancer": (
-        "Shares cannot be pledged to {taker}: the platform’s admin has not allowed this taker."
+        "Shares cannot be pledged to {taker}: the platform’s admin has not approved it to take"
+        " pledges."
     ),
     "ClusterShare_TooManyTakers": "{owner} has pledged shares to {limit} takers, the maximum.",
     "ClusterShare_ZeroEncumbrance": "The number of pledged shares must be above zero.",
@@ -246,7 +247,7 @@ REVERTS: Final[Reverts] = {
         )
     ),
     "ClusterShare_AssignmentOverEncumbrance": (
-        "The income of {units:shares} shares cannot be assigned. The number must be above zero, and"
+        "The income of {units:share_count} cannot be assigned. The number must be above zero, and"
         " at most the {limit:shares} unassigned shares that are pledged to {taker}."
     ),
     "ClusterShare_AssignedToAnother": (
@@ -261,7 +262,7 @@ REVERTS: Final[Reverts] = {
     "Enforcement_ZeroReference": "The reference to the legal document must not be empty.",
     "Enforcement_NotMore": lambda error: (
         f"A freeze of {describe_frozen(error['amount'])} adds nothing to the present freeze of"
-        f" {describe_frozen(error['frozen'])}. The number is a total."
+        f" {describe_frozen(error['frozen'])}. Give the total to freeze, not the increase."
     ),
     "Enforcement_NotLess": lambda error: (
         f"A freeze of {describe_frozen(error['frozen'])} cannot be lowered to"
@@ -286,7 +287,7 @@ REVERTS: Final[Reverts] = {
         "{account} was already frozen as a blocked wallet in cluster {clusterId}, or was recovered."
     ),
     "Enforcement_AmountOutOfRange": (
-        "An order cannot move {amount:shares} shares. The number must be above zero and at most"
+        "An order cannot move {amount:share_count}. The number must be above zero and at most"
         " {limit:shares}."
     ),
     "Enforcement_InvalidParties": (

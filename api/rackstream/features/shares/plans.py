@@ -332,7 +332,8 @@ async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
     if not is_expiring or held.expiresAt > order.executable_at:
         return []
     text = (
-        f"Keep these {shares(order.amount)} shares frozen until they move, or you lift the freeze."
+        f"Keep {share_count(order.amount)} frozen until the order is executed, or you lift the"
+        f" freeze."
     )
     return [enforcement.step("confirmFreeze", *arguments, order.amount, text=text)]
 

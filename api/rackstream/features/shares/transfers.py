@@ -19,7 +19,9 @@ async def plan_transfer(
     """Raises InvalidInput, or TransactionRefused with the share's reason."""
     share = await platform.share(cluster_id)
     if not units or to == owner:
-        raise InvalidInput("a transfer needs more than 0 shares, and another wallet than your own")
+        raise InvalidInput(
+            "a transfer needs more than 0 shares, and a recipient other than your own wallet"
+        )
     if to == share.address:
         raise TransactionRefused(
             f"the shares cannot be transferred: {to} is the share contract itself, not a wallet",

@@ -180,7 +180,7 @@ async def fund_payers(platform: Platform, businesses: Sequence[Business]) -> Non
         minter = await find_minter(platform)
         if minter is None:
             raise KeyRefused(
-                "the test dollar's owner is no test account, so no income can be minted"
+                "the test dollar's owner is not a test account, so no income can be minted"
             )
         await give_gas(platform.client, address)
         await send_plan(platform, await mint(platform, minter.address, address, usd6), minter)

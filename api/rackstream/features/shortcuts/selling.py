@@ -89,7 +89,9 @@ async def sell(
     """Raises InvalidInput or Conflict before anything is sent, if this sale cannot succeed."""
     await require_fast_forward(platform, "play the parties of a sale")
     if not (await platform.cluster(cluster_id)).first_epoch:
-        raise Conflict(f"cluster {cluster_id} has never been live", value=cluster_id)
+        raise Conflict(
+            f"cluster {cluster_id} has never been live, so it cannot be sold", value=cluster_id
+        )
     if price_usd6 > _MAX_PRICE_USD6:
         raise Malformed("dollars", price(price_usd6), f"at most {price(_MAX_PRICE_USD6)}")
     seller = _Seller(

@@ -43,7 +43,9 @@ REVERTS: Final[Reverts] = {
     "OfferBook_OutOfRange": lambda error: _out_of_range(**error),
     "OfferBook_NotOpen": lambda error: _offer_is_gone(error["offerId"], "was taken or cancelled"),
     "OfferBook_Expired": lambda error: _offer_is_gone(error["offerId"], "has expired"),
-    "OfferBook_NotEnoughLeft": "Somebody else took from this offer first, or it has less left.",
+    "OfferBook_NotEnoughLeft": (
+        "The offer has fewer shares left than you asked for. Somebody may have traded first."
+    ),
     "OfferBook_NotTheTaker": "This offer is reserved for {taker}.",
     "OfferBook_NotTheMaker": "Only its maker can cancel an offer.",
     "OfferBook_AlreadyPosted": "This offer was already posted.",

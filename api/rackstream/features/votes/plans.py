@@ -211,8 +211,9 @@ async def hand_over(
     state = await platform.get(Offering).state_of(cluster_id, block=NEXT_BLOCK)
     if state is not OfferingState.SETTLED:
         raise Conflict(
-            f"the offering of cluster {cluster_id} is {state.name.lower()}, not settled: until then"
-            " the sponsor must answer more quickly than a vote can",
+            f"the offering of cluster {cluster_id} is {state.name.lower()}, not settled. Holders"
+            f" can get a vote only after that, because until then"
+            " the sponsor must decide faster than a vote allows",
             value=state.name.lower(),
         )
     related = platform.contract("RelatedParties")

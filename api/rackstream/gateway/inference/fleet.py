@@ -377,7 +377,7 @@ def load_fleet(
         where = "" if error.value == str(path) else f"{path}: "
         raise ConfigurationError(where + error.message) from None
     if not served_models and not may_be_empty:
-        raise ConfigurationError(f"{path}: no upstream serves a quoted model")
+        raise ConfigurationError(f"{path}: no upstream server has a model with a price quote")
     return Fleet(served_models, statements)
 
 
@@ -434,7 +434,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
         if not isinstance(upstream_model, str):
             raise Malformed(f"models.{model}", upstream_model, "the server's name of the model")
         if not matching:
-            raise InvalidInput(f"no quote of cluster {cluster_id} for {model!r}")
+            raise InvalidInput(f"cluster {cluster_id} has no price quote for {model!r}")
         quote = max(matching, key=lambda signed: signed.quote.valid_until)
         count = None if tokenizer is None else TOKENIZERS[tokenizer]
         found.append(

@@ -222,7 +222,7 @@ class Meter:
         choices = self._take_choices(answer)
         usage = reported_usage(answer)
         if usage is None:
-            raise UpstreamFault("the answer reports no usage")
+            raise UpstreamFault("the model server's answer reports no token usage")
         self._is_whole = True
         if not covers_first_answer_only(answer):
             self._report(usage, choices)

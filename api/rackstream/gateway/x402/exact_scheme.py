@@ -189,12 +189,17 @@ class ExactScheme:
             actual = offer.extra.get(field)
             if actual is None:
                 raise PaymentRefused(
-                    "missing_eip712_domain", f"the offer's extra has no {field}", value=field
+                    "missing_eip712_domain",
+                    f"the offer's `extra` object has no {field}",
+                    value=field,
                 )
             if actual != value:
                 reason = f"invalid_exact_evm_token_{field}_mismatch"
                 raise PaymentRefused(
-                    reason, f"the asset's {field} is {value}", value=actual, limit=value
+                    reason,
+                    f"the asset's EIP-712 {field} must be {value}",
+                    value=actual,
+                    limit=value,
                 )
         if not offer.is_accepted_by(accepted):
             raise PaymentRefused(
@@ -206,14 +211,14 @@ class ExactScheme:
         if authorization.to != offer.pay_to:
             raise PaymentRefused(
                 f"{prefix}_recipient_mismatch",
-                f"it pays {authorization.to}, not {offer.pay_to}",
+                f"the payment goes to {authorization.to}, but must go to {offer.pay_to}",
                 value=authorization.to,
                 limit=offer.pay_to,
             )
         if authorization.value != offer.amount or authorization.value == 0:
             raise PaymentRefused(
                 f"{prefix}_authorization_value_mismatch",
-                f"it pays {authorization.value}, not {offer.amount}",
+                f"the payment is {authorization.value}, but must be {offer.amount} (10⁻⁶ dollars)",
                 value=authorization.value,
                 limit=offer.amount,
             )
@@ -303,7 +308,8 @@ class ExactScheme:
             raise PaymentRefused(_reason_of(refusal), explained.message) from None
         if cluster_id is not None:
             raise PaymentRefused(
-                _FAILED_SIMULATION, "the settlement needs more gas than a payment gets"
+                _FAILED_SIMULATION,
+                "settling this payment would exceed the gateway's gas limit for one payment",
             )
 
     async def _would_settle(self, cluster_id: ClusterId, packed: bytes) -> int:

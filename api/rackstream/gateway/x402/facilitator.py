@@ -81,7 +81,7 @@ class Facilitator:
             ).to_json()
         response = await exact.response(known)
         if not (known.state.is_final or response.transaction):
-            raise Unavailable("the payment waits for its transaction: repeat this request")
+            raise Unavailable("the payment's transaction is still pending: repeat this request")
         return response.to_json()
 
     def _parse(self, body: bytes) -> tuple[Payment, Offer]:

@@ -38,11 +38,12 @@ class PaymentUnsettled(PaymentRefused):
     def __init__(self, response: PaymentResponse) -> None:
         if response.error_reason == PENDING:
             message = (
-                "the payment was not settled in time, and nothing was sent; once it is settled, all"
+                "the payment was not settled in time, so no answer was sent; once it is settled,"
+                " all"
                 " of it is credited to the payer's balance"
             )
         else:
-            message = "the payment failed, and nothing was sent"
+            message = "the payment failed, so no answer was sent"
         super().__init__(response.error_reason or PENDING, message)
         self.response = response
 

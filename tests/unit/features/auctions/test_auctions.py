@@ -152,6 +152,6 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     days_later(2)
     sent, warnings = keep(AuctionTasks)
     assert (sent, keep.metric("auction_held")) == ([], 1)
-    assert "a pause keeps out income" in warnings
+    assert "incoming payments were paused" in warnings
     days_later(1)
     assert (keep(AuctionTasks)[0], keep.metric("auction_held")) == (["close-auction"], 0)

@@ -49,7 +49,9 @@ def test_go_live__not_possible__is_explained(terminal, life, funded, issuer):
     assert "“proposed”, and this needs “funding”" in (
         terminal.refused(f"cluster go-live {proposed}", issuer)
     )
-    assert "no Vehicle" in terminal.refused(f"cluster go-live {funded} --certificate x", issuer)
+    assert "had no offering" in terminal.refused(
+        f"cluster go-live {funded} --certificate x", issuer
+    )
 
 
 def test_suspend__live_cluster__is_suspended_until_resumed(record, terminal, life, live, registrar):

@@ -84,7 +84,7 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
         ("offering", "onOrderBps", 10_001, "onOrderBps"),
         ("offering", "closesAt", "soon", "closesAt is 'soon', expected a UTC date"),
         ("offering", "closesAt", 7, "closesAt is '7', expected a UTC date"),
-        ("offering", "payee", "0x" + "0" * 40, "payee is .*, expected an address that somebody"),
+        ("offering", "payee", "0x" + "0" * 40, "payee is .*, expected an address other than the"),
         ("offering", "prospectus", "none.pdf", "prospectus is .*none.pdf"),
         ("offering", "testEpochs", 8_761, "testEpochs is 8761, must be 1 to 8760"),
         ("offering", "maxTariffUsd6PerKwh", 92_899, "is 92899, must be 92900 to"),

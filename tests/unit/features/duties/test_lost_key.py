@@ -105,7 +105,7 @@ def test_lease__key_is_lost__only_a_spare_wallet_saves_the_rent(
 
     name = f"lease set-spare --wallet {keeper}"
     take = f"lease transfer 1 --to {keeper}"
-    assert "another wallet" in terminal.refused(name, keeper)
+    assert "different from your own" in terminal.refused(name, keeper)
     terminal.ok(name, customer)
     terminal.ok(f"{name} --revoke", customer)
     assert "does not hold lease 1" in terminal.refused(take, keeper)

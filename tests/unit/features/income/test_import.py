@@ -106,7 +106,7 @@ def test_import__the_same_text_in_another_month__is_paid_once_as_advised(importe
 
 def test_import__an_expected_sum__is_the_only_one_that_is_sent(imported):
     paid, said = imported("2026-01-01,5,A\n", "--expect 4.99")
-    assert (paid, "the sum to pay is $5.00, not $4.99" in said) == (0, True)
+    assert (paid, "the sum to pay is $5.00, but you expected $4.99" in said) == (0, True)
     assert imported("2026-01-01,5,A\n", "--expect 5")[0] == 5
 
 

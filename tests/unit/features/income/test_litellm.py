@@ -66,7 +66,7 @@ def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
         (EXPORT + "2026-01-01,a,1,5,1,1,1\n2026-01-01,a,1,6,2,2,2\n", "newest export"),
         (BY_MODEL + "2026-01-01,1,a,5,3,90\n2026-01-01,1,b,5,3,90\n", "repeat a team's total"),
         (EXPORT + "2026-01-01,a,1,-5,1,1,1\n", "spend in row 2"),
-        (EXPORT + "2026-01-01,a,1,5,1,many,1\n", "'many' is no whole number"),
+        (EXPORT + "2026-01-01,a,1,5,1,many,1\n", "'many' is not a whole number"),
         (LOG + "a,1,1,1,2026-01-01 10:00:00,a\tb,\n", r"row 2: .* the character '\\t'"),
         (ENTITIES + "2026-01-01,User-Agent: x,,,,5,1\n2026-01-01,b,,,,5,1\n", "choose one tag"),
         (ENTITIES + "2026-01-01,a,,,,5,1\n2026-01-01,a,,,llama,5,1\n", "another type of export"),

@@ -49,7 +49,7 @@ def test_loan_view__the_schedule_is_omitted__shows_no_loan_without_one(lent, ter
     complete = terminal.json("loan view 1")
 
     with omitting("Facility.LoanOpened"):
-        assert "no event with the schedule" in terminal.refused("loan view 1")
+        assert "did not return the schedule" in terminal.refused("loan view 1")
     with omitting("Facility.LoanOpened", times=1):
         assert terminal.json("loan view 1") == complete
 

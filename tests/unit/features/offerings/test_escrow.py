@@ -78,7 +78,7 @@ def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
         (holder, 901, "at most 900 in all wallets: up to 900 in all would pass"),
         (customer, 10, "country 408 (ISO 3166-1), which this share excludes"),
         (holder, 1_501, "up to 900 in all would pass"),
-        (holder, 10, "10 shares cost $1,000.00, and this address has $0.00"),
+        (holder, 10, "10 shares would cost $1,000.00, and this address has $0.00"),
     ):
         assert words in terminal.refused(f"offering subscribe 1 --shares {shares}", investor)
 
@@ -185,7 +185,7 @@ def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
     result = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
 
     assert result.exit_code == 2
-    assert "--all and --investor exclude each other" in result.stderr
+    assert "--all and --investor cannot be used together" in result.stderr
 
 
 def test_allot__investor_lost_the_admission__is_skipped_and_refunded(

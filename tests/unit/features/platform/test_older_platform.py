@@ -26,7 +26,7 @@ def test_deploy__older_release__warns_and_cannot_be_changed(terminal, record, de
     for options, reason in {
         "0.5.0": "this deployment has contract release 0.6.0",
         "6": "is unknown",
-        "0.6.0 --unreleased": "exclude each other",
+        "0.6.0 --unreleased": "cannot be used together",
     }.items():
         assert reason in terminal.refused(f"platform deploy --release {options}", deployer)
 

@@ -83,7 +83,7 @@ def test_power__free_energy_and_a_new_tariff__returns_what_the_waterfall_charged
 
 def test_power__dearer_than_the_tariff__moves_no_money(place, terminal, tmp_path):
     early = _metered(place, tmp_path, [], [90])
-    assert "no final hour" in terminal.refused(f"power bill {early}")
+    assert "no finalised measurements" in terminal.refused(f"power bill {early}")
     power = _metered(place, tmp_path, [1_000], [90])
     said = terminal.ok(f"power pay {power} --surcharge 0.1029", place.scenario.operator)
     assert "The operator is owed $0.13." in said

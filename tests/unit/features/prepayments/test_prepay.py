@@ -134,7 +134,7 @@ def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, cus
         f"--start {date(-361)}": "the period ended",
         f"--start {date(2_000)}": "must end by",
         f"--refund-to {system.leases.address}": "would be lost",
-        "--refund-to TEST::3 --no-refund": "exclude each other",
+        "--refund-to TEST::3 --no-refund": "cannot be used together",
         "--dollars 2000000": "has $1,000,000.00",
     }.items():
         assert reason in terminal.refused(f"{YEAR} {options}", customer)

@@ -26,7 +26,7 @@ def pledges_of(record, owner):
 def test_allow_taker__twice__is_done_once(terminal, admin, holder, attacker):
     create = f"pledge create 1 --taker {attacker.address} --shares 1"
     allow = f"pledge allow-taker --taker {attacker.address}"
-    assert "has not allowed this taker" in terminal.refused(create, holder)
+    assert "has not approved it to take pledges" in terminal.refused(create, holder)
     assert len(terminal.json(f"{allow} --from {admin.address}")["steps"]) == 1
 
     assert "can now" in terminal.old(f"admit_taker --taker {attacker.address}", admin).stdout
@@ -54,7 +54,7 @@ def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder,
 
 def test_create__with_an_assignment__does_both_or_nothing(terminal, holder, other_holder, keeper):
     line = f"pledge create 1 --taker {keeper.address} --shares 8 --payee {other_holder.address}"
-    assert "need each other" in terminal.refused(line, holder)
+    assert "must be used together" in terminal.refused(line, holder)
     assert "at most the 8 unassigned shares" in terminal.refused(f"{line} --assign 9", holder)
 
     said = terminal.ok(f"{line} --assign 5", holder)

@@ -96,7 +96,7 @@ def test_encumber__until_a_date__is_shown_with_it(shown, holder, keeper):
 @pytest.mark.parametrize(
     ("taker", "words"),
     [
-        ("TEST::14", "has not allowed this taker"),
+        ("TEST::14", "has not approved it to take pledges"),
         ("0x12", "expected an address"),
         (None, "expected an address"),
     ],

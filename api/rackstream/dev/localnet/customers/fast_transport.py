@@ -35,7 +35,7 @@ class FastTransport(httpx.AsyncBaseTransport):
         try:
             while not exchange.done():
                 if deadline.has_passed():
-                    raise httpx.ReadTimeout("no answer in time", request=request)
+                    raise httpx.ReadTimeout("the server did not answer in time", request=request)
                 await asyncio.wait([exchange], timeout=1)
             return exchange.result()
         finally:

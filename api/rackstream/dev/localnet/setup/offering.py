@@ -111,7 +111,11 @@ class OfferingSetup:
         except ContractReverted as refusal:
             await self._note(f"{refused.name} is refused: {explain(refusal).sentence}")
         else:
-            raise Incoherent(f"no holding rule refused {refused.name}", value=refused.address)
+            raise Incoherent(
+                f"the holding rules should have refused the subscription of {refused.name}, but"
+                f" it was accepted",
+                value=refused.address,
+            )
         await self._actors.admit(dev_accounts.REFUNDED_INVESTOR)
         await self._subscribe(dev_accounts.REFUNDED_INVESTOR, REFUNDED_SHARES)
 

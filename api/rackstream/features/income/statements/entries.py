@@ -294,4 +294,4 @@ def _check_unread(
             "card|method|funding|delivery|fulfil|shipping|email", column
         )
         if is_unknown_format and is_unpaid:
-            raise undecided(f"column {shown(name)}:", text, row, "may mean that this is no income")
+            raise undecided(f"column {shown(name)}:", text, row, "may mean that this is not income")

@@ -240,7 +240,7 @@ class SpendFile:
     def _count(self, text: str, row: int) -> int:
         count = parse_count(text or "0", self._rows.separator, self._mark)
         if count is None:
-            message = f"{shown(text)} is no whole number of tokens or requests"
+            message = f"{shown(text)} is not a whole number of tokens or requests"
             raise TableRefused(message, row=row, value=text)
         return count
 

@@ -130,7 +130,7 @@ class Reconciliation:
         if balance.is_running and falling and rising:
             raise TableRefused(
                 f"{column} falls by {price(self.amounts[falling[0].row])}, but the row would be"
-                f" paid as income: {self._how_to_drop(falling, rising)}. If the column is no"
+                f" paid as income: {self._how_to_drop(falling, rising)}. If the column is not a"
                 f" running balance, {self.layout.remedy('balance=-')}",
                 row=falling[0].row,
             )
@@ -326,7 +326,7 @@ class Reconciliation:
             if any(side.startswith(said) or said.startswith(side) for side in outgoing):
                 raise _contradiction(name, text, "marks outgoing money")
             if _DENIAL.fullmatch(f"{column}={said}"):
-                raise _contradiction(name, text, "marks rows that are no income")
+                raise _contradiction(name, text, "marks rows that are not income")
 
     def _open_groups(self) -> Iterator[tuple[str, Counter[str]]]:
         """Yield the columns that split the paid rows into a few groups, the fewest first."""

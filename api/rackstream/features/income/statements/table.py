@@ -287,7 +287,10 @@ class TableReader:
             if is_unnamed and len(kept) > 1 and usd6 == signed[-1]:
                 doubt = "has no reference, and is the sum of the rows above"
                 if kept[-1].cells["reference"] and not any(entry.unread.values()):
-                    raise TableRefused(f"the row {doubt}: delete or name it", row=entry.row)
+                    raise TableRefused(
+                        f"the row {doubt}: delete it if it is a total, or give it a reference",
+                        row=entry.row,
+                    )
                 self.summary.doubts.add(
                     "unnamed total",
                     f"Row {entry.row} {doubt}. It may be a total.",

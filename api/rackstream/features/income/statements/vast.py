@@ -85,7 +85,7 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
     if unlisted < -slack or (unlisted > slack and len(by_day) > 1):
         raise TableRefused(
             f"the days add up to {price(totals[0])}, the machines to {price(totals[1])}: the file"
-            f" does not say whose income the days are. {single_days}"
+            f" does not say which machine earned each day's income. {single_days}"
         )
     listed = ", ".join(map(str, by_machine))
     if own and by_machine and not own & by_machine.keys():
@@ -102,7 +102,8 @@ def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[in
         return [line(m, min(by_day), usd6) for m, usd6 in by_machine.items() if m in own or not own]
     if by_machine.keys() - own:
         raise TableRefused(
-            f"the days add up the machines {listed}, and not all are the cluster's. {single_days}"
+            f"the daily totals combine the machines {listed}, and not all of them belong to the"
+            f" cluster. {single_days}"
         )
     return [
         Line(f"vast.ai/{day}", range(day, day + 1), usd6, tuple(f"vast.ai/{m}/{day}" for m in own))

@@ -120,7 +120,7 @@ class StatementCollector:
         statement, signature = parse_signed_statement(answer)
         signer = recover(statement.message(self._domain).digest, signature)
         if signer not in poll.reporters:
-            raise NotAuthorised(f"signed by {signer}, which is no reporter", value=signer)
+            raise NotAuthorised(f"signed by {signer}, which is not a reporter", value=signer)
         lease_id, from_epoch, until_epoch, missing = statement
         if (lease_id, from_epoch) != (lease.lease_id, lease.settled_until_epoch):
             raise Incoherent(f"a statement of lease {lease_id} from epoch {from_epoch}")

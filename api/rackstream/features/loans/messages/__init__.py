@@ -119,7 +119,7 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NotAnOffice": "{caller} is not the cluster’s sponsor, trustee or lead agent.",
     "Vehicle_CallNotAllowed": "The cluster’s Vehicle never makes this call to {target}.",
     "Vehicle_ConsentMissing": _consent_missing,
-    "Vehicle_NoticeRunning": "The notice runs until {readyAt}.",
+    "Vehicle_NoticeRunning": "The notice period runs until {readyAt}. Try again then.",
     "Vehicle_Short": "Only {received:usd} of the price, {amountUsd6}, arrived.",
     "Vehicle_LendersUnpaid": (
         "The price leaves {debtUsd6} of the debt unpaid. Only a cluster in default can be sold for"

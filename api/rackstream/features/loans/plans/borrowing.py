@@ -156,7 +156,10 @@ async def refinancing(
             value=old.address,
         )
     if not await old.read("isRepaying", block=NEXT_BLOCK):
-        raise Conflict("this loan owes nothing, or still takes deposits", value=old.address)
+        raise Conflict(
+            "this loan cannot be refinanced: it owes nothing, or still takes deposits",
+            value=old.address,
+        )
     debt = await old.debt_usd6(block=NEXT_BLOCK)
     rate_bps = (await old.loan()).terms.rate_bps
     if principal_usd6 is None:

@@ -149,7 +149,8 @@ async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: i
     order = await read_order(platform, order_id)
     if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
         raise Conflict(
-            f"order {order_id} is no forced transfer in cluster {cluster_id}. No vote can cancel a"
+            f"order {order_id} is not a forced transfer in cluster {cluster_id}. No vote can"
+            f" cancel a"
             " recovery",
             value=order_id,
         )

@@ -332,7 +332,8 @@ class LoanReader:
         if table := await self._table_of(facility, at):
             return table
         raise ChainError(
-            f"the node has no event with the schedule of the loan {facility.address}: try another",
+            f"the RPC node did not return the schedule of the loan {facility.address}: try"
+            f" another node",
             value=facility.address,
         )
 

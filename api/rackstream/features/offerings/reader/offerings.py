@@ -222,7 +222,9 @@ class OfferingReader:
         for offer in await self._offers.until(block) if self._offers else ():
             if offer.fields["clusterId"] == cluster_id:
                 return await self._constitution(offer.fields["vehicle"], offer.log)
-        raise Unavailable(f"the node has no event with the charter of cluster {cluster_id}")
+        raise Unavailable(
+            f"the RPC node did not return the charter of cluster {cluster_id}: try another node"
+        )
 
     @cached()
     async def _constitution(self, vehicle: Address, offer: Log) -> DecodedEvent:
@@ -230,7 +232,9 @@ class OfferingReader:
         at = offer.block_number
         for event in await contract.events(["VehicleConstituted"], from_block=at, to_block=at):
             return event
-        raise Unavailable(f"the node has no event with the charter of the Vehicle {vehicle}")
+        raise Unavailable(
+            f"the RPC node did not return the charter of the Vehicle {vehicle}: try another node"
+        )
 
     async def subscription(
         self, cluster_id: ClusterId, investor: Address, block: int

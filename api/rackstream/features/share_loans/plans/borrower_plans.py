@@ -81,7 +81,9 @@ async def _plan_borrowing(
         )
     await context.require_payable(terms.maker, context.account)
     if amount_usd6 > (funds := await context.reader.funds_of(terms.maker, NEXT_BLOCK)):
-        raise ShareLoanRefused(f"The lender’s wallet covers {price(funds)} now.", limit=funds)
+        raise ShareLoanRefused(
+            f"The lender’s wallet can fund only {price(funds)} now.", limit=funds
+        )
     share = await context.share_of(loan.cluster_id)
     units = await _shares_to_add(context, offer, loan, share, amount_usd6, units)
     approval = None

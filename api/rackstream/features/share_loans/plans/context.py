@@ -152,7 +152,9 @@ class ShareLoanContext:
         """An approval replaces the one before it, which a newer offer of the account would need."""
         current = await ShareLoanContext.open(self.platform, self.account)
         if current._offered_usd6() > self._offered_usd6():
-            raise OutOfDate("you have posted an offer that its approval does not cover")
+            raise OutOfDate(
+                "you have posted another offer, which needs a higher stablecoin allowance"
+            )
 
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()

@@ -83,7 +83,9 @@ def reject(code: str, **options: Any) -> None:
 def _checked(code: str) -> str:
     """Validate an applicant's code, because it becomes part of a URL's path."""
     if not re.fullmatch("[0-9a-fA-F]{20}", code):
-        raise click.UsageError(f"{code!r} is not a code, which has 20 hexadecimal digits")
+        raise click.UsageError(
+            f"{code!r} is not an application code, which has 20 hexadecimal digits"
+        )
     return code.lower()
 
 

@@ -84,7 +84,10 @@ async def apply(run: Run, test_dollars: bool) -> None:
     from rackstream.features.shares import applying
 
     if (page := run.connection.apply_url) is None:
-        raise click.UsageError("no page for applying is known: `rackstream profile add --platform`")
+        raise click.UsageError(
+            "your profile has no application page: add the platform with `rackstream profile add"
+            " --platform`"
+        )
     if await run.platform.identity.can_receive(run.address):
         run.say(f"{run.address} is admitted.", state="done")
     else:
@@ -146,7 +149,9 @@ async def admit(
     policy = Policy(days=days, renew=renew, country=country, investor_class=group)
     if path is not None:
         if wallet or investor_id or reference:
-            raise click.UsageError("--csv excludes --wallet, --investor-id and --reference")
+            raise click.UsageError(
+                "--csv cannot be used with --wallet, --investor-id or --reference"
+            )
         await _admit_list(run, path, layout, salt=salt, policy=policy)
     elif wallet is None:
         raise click.UsageError("either --wallet or --csv is required")

@@ -58,7 +58,7 @@ async def create(
     from rackstream.features.shares import plans
 
     if (assign is None) != (payee is None):
-        raise click.UsageError("--assign and --payee need each other")
+        raise click.UsageError("--assign and --payee must be used together")
     platform = run.platform
     owner = run.address
     assignment = None if assign is None or payee is None else (assign, payee)
@@ -90,7 +90,7 @@ async def release(
     elif amount is None:
         plan = await plans.release_expired(run.platform, run.address, cluster_id, owner, expired)
     else:
-        raise click.UsageError("--expired releases the whole pledge, so it excludes --shares")
+        raise click.UsageError("--expired releases the whole pledge, so leave out --shares")
     events = (await run.send(plan)).events(await run.platform.share(cluster_id), "Release")
     released = sum(event.fields["amount"] for event in events)
     run.say(f"{share_count(released)} of {owner} released", released=released)

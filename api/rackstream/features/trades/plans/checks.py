@@ -138,7 +138,7 @@ def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> 
     """Find the offer whose id starts with `text`. Raises `refusal` unless exactly one matches."""
     digits = _OFFER_ID.fullmatch(text.strip().lower())
     if digits is None:
-        raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
+        raise refusal(f"An offer’s id must have {ID_DIGITS} to 64 hex digits.", value=text)
     found = [offer for offer in offers if offer.id.hex().startswith(digits[1])]
     if len(found) != 1:
         raise refusal(f"{len(found) or 'No'} offers have the id {digits[0]}.", value=text)

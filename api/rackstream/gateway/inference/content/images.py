@@ -89,7 +89,9 @@ def _inline_data(part: Mapping[str, Any], place: str) -> str:
     form = 'the URL "data:image/png;base64,…"'
     if part["type"] == "image":
         form = 'the source {"type": "base64", "media_type": "image/png", "data": "…"}'
-    raise Malformed(place, "a link", f"an inline image, since none is fetched: use {form}")
+    raise Malformed(
+        place, "a link", f"an inline image, since the gateway does not download links: use {form}"
+    )
 
 
 def _header(data: bytes) -> tuple[str, int, int]:
@@ -102,7 +104,7 @@ def _header(data: bytes) -> tuple[str, int, int]:
         return "jpeg", *_jpeg_size(data)
     if data.startswith(b"RIFF") and data[8:12] == b"WEBP":
         return "webp", *_webp_size(data)
-    raise ValueError("unknown format")
+    raise ValueError("the image's format is unknown")
 
 
 def _jpeg_size(data: bytes) -> tuple[int, int]:
@@ -116,7 +118,7 @@ def _jpeg_size(data: bytes) -> tuple[int, int]:
             return width, height
         has_length = 0xC0 <= marker < 0xD0 or 0xDA <= marker < 0xFF
         offset += 2 + length if has_length else 1
-    raise ValueError("no frame")
+    raise ValueError("the image has no frame header")
 
 
 def _webp_size(data: bytes) -> tuple[int, int]:
@@ -130,4 +132,4 @@ def _webp_size(data: bytes) -> tuple[int, int]:
         case b"VP8X":
             width, height = struct.unpack_from("3s3s", data, 24)
             return int.from_bytes(width, "little") + 1, int.from_bytes(height, "little") + 1
-    raise ValueError("no frame")
+    raise ValueError("the image has no frame header")
