@@ -41,7 +41,11 @@ receipts = APIRouter(tags=["payment"], responses=problems(429))
 
 _ReceiptId = Annotated[
     str,
-    Path(alias="id", pattern="^[0-9a-f]{32}$", description="The value of the header Receipt-Id."),
+    Path(
+        alias="id",
+        pattern="^[0-9a-f]{32}$",
+        description="The receipt's id, from the response header Receipt-Id.",
+    ),
 ]
 _Limit = Annotated[int, Query(ge=1, le=100, description="Maximum entries per page.")]
 
@@ -94,7 +98,7 @@ async def get_batches(
 
 @receipts.get(
     "/v1/batches/{id}",
-    summary="Get the leaves of a batch",
+    summary="Get the Merkle leaves of a batch of receipts",
     responses=_example(_EXAMPLE.to_json()) | {304: {}} | problems(404, 422, 503),
 )
 async def get_batch(
@@ -104,7 +108,7 @@ async def get_batch(
         Path(
             alias="id",
             pattern=f"^({BATCH_ID_PATTERN}|0x[0-9a-f]{{64}})$",
-            description="The batch's id or its root.",
+            description="The batch's id or its Merkle root.",
         ),
     ],
 ) -> Response:
@@ -192,7 +196,7 @@ async def get_receipts(
 async def get_usage(
     request: Request,
     days: Annotated[
-        int, Query(ge=1, le=MAX_DAYS, description="Days (UTC), including today.")
+        int, Query(ge=1, le=MAX_DAYS, description="How many days (UTC) to list, including today.")
     ] = DEFAULT_DAYS,
 ) -> dict[str, Any]:
     """Returns your total spending by day, model and key, newest day first. Authenticate as for
@@ -217,7 +221,9 @@ async def get_usage(
 )
 async def get_monthly_statement(
     request: Request,
-    month: Annotated[str, Query(pattern=MONTH_PATTERN, description="In UTC, such as 2030-01.")],
+    month: Annotated[
+        str, Query(pattern=MONTH_PATTERN, description="The month (UTC), such as 2030-01.")
+    ],
 ) -> Response:
     """Returns your requests, tokens and dollars for each day and model, oldest day first.
     Authenticate as for `/v1/receipts`."""

@@ -25,7 +25,10 @@ async def get_sales(
     request: Request,
     cluster: Annotated[int, Query(ge=1, le=UINT32_MAX, description="The cluster's id.")],
     days: Annotated[
-        int, Query(ge=1, le=MAX_REPORTED_DAYS, description="Days (UTC), including today.")
+        int,
+        Query(
+            ge=1, le=MAX_REPORTED_DAYS, description="How many days (UTC) to list, including today."
+        ),
     ] = DEFAULT_DAYS,
 ) -> GatewaySales:
     """Returns the sums of this gateway's receipts. They name no payer. On a public chain, the

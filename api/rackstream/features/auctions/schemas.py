@@ -17,9 +17,12 @@ class ClusterBid(Row):
 
 
 class RunningAuction(Model):
-    ends_at: int = Field(description="End of bidding. A late bid extends it.")
+    ends_at: int = Field(description="When bidding ends, in Unix seconds. A late bid extends it.")
     min_bid_usd6: BigInteger
-    enforced_loan: Account | None = Field(description="Null for a sale by consent.")
+    enforced_loan: Account | None = Field(
+        description="The defaulted loan whose lenders forced this sale. Null if the parties agreed"
+        " to sell."
+    )
     document: Hash = Field(description="SHA-256 of the terms of sale.")
 
 
@@ -32,26 +35,57 @@ class SaleParts(Model):
 
 
 class SaleAppraisal(Model):
-    book_usd6: BigInteger = Field(description="Price of the accepted GPUs less depreciation.")
-    fair_usd6: BigInteger = Field(description="The lowest bid at which keepers close the auction.")
-    is_floor: bool = Field(description="Whether the contract closes none below `fairUsd6` either.")
-    cure_usd6: BigInteger = Field(description="The payment that ends all defaults for a day.")
-    waiting_usd6: BigInteger = Field(description="In a default: earned, but not distributed.")
-    rest_usd6: BigInteger = Field(description="`cureUsd6` after distributing what can be moved.")
+    book_usd6: BigInteger = Field(
+        description="The hardware's book value, in 10⁻⁶ dollars: the price of the accepted GPUs"
+        " less depreciation."
+    )
+    fair_usd6: BigInteger = Field(
+        description="The lowest bid at which keepers close the auction by default, in 10⁻⁶ dollars."
+    )
+    is_floor: bool = Field(
+        description="Whether the contract itself refuses to sell for less than `fairUsd6`."
+    )
+    cure_usd6: BigInteger = Field(
+        description="The payment that would keep all loans out of default for a day, in 10⁻⁶"
+        " dollars."
+    )
+    waiting_usd6: BigInteger = Field(
+        description="Income that a cluster in default has earned but not yet distributed, in 10⁻⁶"
+        " dollars."
+    )
+    rest_usd6: BigInteger = Field(
+        description="The part of `cureUsd6` that is still needed after the waiting income is"
+        " distributed, in 10⁻⁶ dollars."
+    )
 
 
 class AuctionAnswer(Model):
     block: AnswerBlock
     cluster_id: int
-    auction: Account | None = Field(None, description="Null if the cluster cannot be auctioned.")
+    auction: Account | None = Field(
+        None,
+        description="The address of the auction contract. Null if the cluster cannot be auctioned.",
+    )
     stage: Stage = Stage.NONE
     running: RunningAuction | None = None
     bids: list[ClusterBid] = Field([], description="The newest auction's bids, the highest first.")
     division: SaleParts | None = None
-    appraisal: SaleAppraisal | None = Field(None, description="Null unless in auction or default.")
-    prepaid: PrepaidTotals | None = Field(None, description="Null if `appraisal` is.")
-    loans_in_default: list[Account] = Field([], description="The most senior first.")
-    refundable_usd6: dict[str, BigInteger] = Field({}, description="Withdrawable money, by bidder.")
+    appraisal: SaleAppraisal | None = Field(
+        None,
+        description="Figures for judging a bid. Null unless the cluster is being auctioned or is"
+        " in default.",
+    )
+    prepaid: PrepaidTotals | None = Field(
+        None,
+        description="The totals of the rent that customers have prepaid. Null whenever `appraisal`"
+        " is null.",
+    )
+    loans_in_default: list[Account] = Field(
+        [], description="The addresses of the loans in default, the most senior first."
+    )
+    refundable_usd6: dict[str, BigInteger] = Field(
+        {}, description="The money that each bidder can withdraw, in 10⁻⁶ dollars, by address."
+    )
 
 
 def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionAnswer:

@@ -80,7 +80,9 @@ REVERTS: Final[Reverts] = {
     "RelatedParties_InTheFuture": lambda error: (
         f"A relation cannot start in the future. The latest start is {_hour(error['limit'])}."
     ),
-    "RelatedParties_NotRelated": "{account} is not currently a related party of cluster {clusterId}.",
+    "RelatedParties_NotRelated": (
+        "{account} is not currently a related party of cluster {clusterId}."
+    ),
 }
 
 FIXED_ISSUER: Final = (

@@ -21,17 +21,26 @@ _USD18: int = 10**12
 class IncomeRate(Row):
     """A rate of income. It applies from the time `from` until the next rate in the list starts."""
 
-    from_: int = Field(alias="from", description="Unix seconds.")
-    usd18_per_second: BigInteger = Field(description="In 10⁻¹⁸ dollars, rounded down.")
+    from_: int = Field(alias="from", description="When this rate starts to apply, in Unix seconds.")
+    usd18_per_second: BigInteger = Field(
+        description="Income per second, in 10⁻¹⁸ dollars, rounded down."
+    )
 
 
 class AssuranceAnswer(Model):
     """The evidence that the GPUs exist."""
 
-    level: str = Field(description="declared, promised or attested.", examples=["declared"])
+    level: str = Field(
+        description="The level of evidence that the GPUs exist: `declared`, `promised` or"
+        " `attested`.",
+        examples=["declared"],
+    )
     meaning: str
     is_simulated: bool = Field(description="Whether this chain accepts simulated chips.")
-    ends_at: int | None = Field(description="Unix second of a scheduled change to declared.")
+    ends_at: int | None = Field(
+        description="When the level drops to `declared`, in Unix seconds. Null if no such change"
+        " is scheduled."
+    )
 
 
 class ListedCluster(Model):
@@ -40,23 +49,31 @@ class ListedCluster(Model):
     symbol: str | None
     share: Account | None = Field(description="Address of the cluster's ClusterShare.")
     status: str = Field(
-        description="proposed, funding, live, suspended or retired.", examples=["live"]
+        description="The cluster's status: `proposed`, `funding`, `live`, `suspended` or"
+        " `retired`.",
+        examples=["live"],
     )
     gpu_model: str = Field(examples=["H100-SXM5-80GB"])
     region: str = Field(examples=["eu-north-1"])
     gpu_count: int
     assurance: AssuranceAnswer
-    received_usd6: BigInteger = Field(description="Total paid by customers since the start.")
-    streamed_usd6: BigInteger = Field(description="The part that has streamed to holders so far.")
+    received_usd6: BigInteger = Field(
+        description="Total paid by customers since the start, in 10⁻⁶ dollars."
+    )
+    streamed_usd6: BigInteger = Field(
+        description="The income that has streamed to holders so far, in 10⁻⁶ dollars."
+    )
     rates: list[IncomeRate] = Field(
-        description="Income rates of all holders together, from the block on. The last is 0."
+        description="The current and future income rates of all holders together. The last rate is"
+        " 0."
     )
     availability_bps: Bps | None = Field(
-        description="available / contracted GPU-seconds since it went live; null before the first"
-        " final hour."
+        description="Available GPU time as a part of the contracted time since the cluster went"
+        " live, in basis points. Null until the first hour's metrics are final."
     )
     billable_bps: Bps | None = Field(
-        description="billable / contracted; also null if agents do not report billable time."
+        description="Billable GPU time as a part of the contracted time, in basis points. Null"
+        " until the first hour's metrics are final, or if agents do not report billable time."
     )
     is_stale: bool = Field(description="Whether the metrics of the GPUs are too old or refuted.")
     is_disputed: bool
@@ -65,16 +82,24 @@ class ListedCluster(Model):
 class ListedClusters(Model):
     block: AnswerBlock
     total: int = Field(description="Number of clusters on chain.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     clusters: list[ListedCluster]
 
 
 class ClusterAnswer(ListedCluster):
     block: AnswerBlock
-    authorised_units: BigInteger = Field(description="In 10⁻⁶ share.")
-    supply_units: BigInteger = Field(description="Issued, in 10⁻⁶ share.")
-    first_epoch: int = Field(description="First epoch that is measured; 0 before it is live.")
-    retired_epoch: int = Field(description="Last epoch that is measured; 0 until it is retired.")
+    authorised_units: BigInteger = Field(
+        description="The most shares that may be issued, in 10⁻⁶ shares."
+    )
+    supply_units: BigInteger = Field(description="The shares issued so far, in 10⁻⁶ shares.")
+    first_epoch: int = Field(
+        description="The first measured hour, in hours since 1970. 0 until the cluster is live."
+    )
+    retired_epoch: int = Field(
+        description="The last measured hour, in hours since 1970. 0 until the cluster is retired."
+    )
     specification: Specification
     meters: Meters
 
@@ -147,14 +172,20 @@ def income_rates(rates: Iterable[Rate]) -> list[IncomeRate]:
 
 
 class ChangedField(Model):
-    field: str = Field(description="As in a cluster's file.", examples=["tariffUsd6PerKwh"])
+    field: str = Field(
+        description="The name of the changed field, as written in a cluster's file.",
+        examples=["tariffUsd6PerKwh"],
+    )
     before: str
     after: str
 
 
 class ScheduledChange(Model):
     cluster_id: int
-    from_epoch: int | None = Field(description="null if no change is scheduled.")
+    from_epoch: int | None = Field(
+        description="When the change takes effect, in hours since 1970. Null if no change is"
+        " scheduled."
+    )
     changes: list[ChangedField]
 
 

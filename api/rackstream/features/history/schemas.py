@@ -10,20 +10,34 @@ from rackstream.schemas import AnswerBlock, BigInteger, Bps, Model, Row, SignedI
 
 
 class MonthFields(Row):
-    income_usd6: BigInteger = Field(description="Received in the month, after fees and royalties.")
-    earned_usd6: BigInteger = Field(
-        description="Paid for the month's work, whenever it arrived. Without related parties."
+    income_usd6: BigInteger = Field(
+        description="Income received in the month, after fees and royalties, in 10⁻⁶ dollars."
     )
-    costs_usd6: SignedInteger = Field(description="Running costs, as assigned to the operator.")
+    earned_usd6: BigInteger = Field(
+        description="Income for the month's work, whenever it was paid, in 10⁻⁶ dollars. Excludes"
+        " payments by related parties."
+    )
+    costs_usd6: SignedInteger = Field(
+        description="Running costs, as assigned to the operator, in 10⁻⁶ dollars."
+    )
     lenders_usd6: BigInteger
     reserve_usd6: SignedInteger
     holders_usd6: BigInteger
-    per_share_usd6: BigInteger = Field(description="The holders' income per whole share.")
-    debt_usd6: BigInteger = Field(description="Principal and interest at the month's end, or now.")
-    availability_bps: Bps | None = Field(description="Null if no hour is final.")
+    per_share_usd6: BigInteger = Field(
+        description="The holders' income per whole share, in 10⁻⁶ dollars."
+    )
+    debt_usd6: BigInteger = Field(
+        description="Principal and interest owed at the end of the month (now, for the current"
+        " month), in 10⁻⁶ dollars."
+    )
+    availability_bps: Bps | None = Field(
+        description="Available GPU time as a part of the contracted time, in basis points. Null if"
+        " the month has no final metrics."
+    )
     utilisation_bps: Bps | None
     rent_usd6: BigInteger | None = Field(
-        description="Revenue per busy GPU-hour; null if none was busy, or is invoiced yet."
+        description="Revenue per busy GPU-hour, in 10⁻⁶ dollars. Null if no GPU was busy, or no"
+        " busy hour is invoiced yet."
     )
     contracted_gpu_seconds: int
     available_gpu_seconds: int
@@ -34,7 +48,7 @@ class MonthFields(Row):
 class ListedMonth(MonthFields):
     """A calendar month in UTC."""
 
-    start: int = Field(description="Unix seconds.")
+    start: int = Field(description="The start of the month (UTC), in Unix seconds.")
 
 
 class ListedOutage(Row):
@@ -51,13 +65,19 @@ class HistoryFields(Model):
     outages: list[ListedOutage] = Field(description="Periods with less than 50 % availability.")
     disruptions: list[ListedOutage] = Field(description="Periods with less than 90 % availability.")
     rent_trend_bps: int | None = Field(
-        description="The rent's measured annual change; null before four whole months."
+        description="The measured change of the rent per year, in basis points. Null until four"
+        " whole months are measured."
     )
-    forecast: DeliveryAnswer | None = Field(description="Null without one, or before 30 days.")
+    forecast: DeliveryAnswer | None = Field(
+        description="The issuer's forecast compared with actual results. Null without a forecast,"
+        " or in the first 30 days."
+    )
 
 
 class HistoryAnswer(HistoryFields):
-    rows: list[ListedMonth] = Field(description="Oldest first, up to the present month.")
+    rows: list[ListedMonth] = Field(
+        description="One row per month, oldest first, up to the current month."
+    )
 
 
 def history_answer(history: History) -> HistoryAnswer:

@@ -15,13 +15,25 @@ class ListedHolder(Row):
     """A row of the register. At a record date, the fields after `borrower` are null."""
 
     owner: Account
-    units: BigInteger = Field(description="In 10⁻⁶ share.")
+    units: BigInteger = Field(description="The holder's shares, in 10⁻⁶ shares.")
     percent: float = Field(description="Percentage of all shares, from 0 to 100.")
-    borrower: Account | None = Field(description="The borrower, if `owner` is a loan wallet.")
+    borrower: Account | None = Field(
+        description="The borrower who put up these shares as collateral. Null unless `owner` is a"
+        " loan wallet."
+    )
     investor_id: str | None
-    country: int | None = Field(description="ISO 3166-1 number.")
-    admission_expires_at: int | None = Field(description="Unix time; 0 after a revocation.")
-    unclaimed_usd6: BigInteger | None = Field(description="Income and sale proceeds still owed.")
+    country: int | None = Field(
+        description="The holder's country, as an ISO 3166-1 number. Null if unknown, or at a"
+        " record date."
+    )
+    admission_expires_at: int | None = Field(
+        description="When the holder's admission as an investor expires, in Unix seconds. 0 if it"
+        " was revoked. Null if unknown, or at a record date."
+    )
+    unclaimed_usd6: BigInteger | None = Field(
+        description="Income and sale proceeds that the holder has not claimed, in 10⁻⁶ dollars."
+        " Null at a record date."
+    )
 
     @classmethod
     def of(cls, holder: Holder, supply: int) -> Self:

@@ -29,19 +29,36 @@ class IncomeCheckAnswer(Model):
     """Compares a period's income with the rent expected for its busy GPU-hours. If there was no day
     to compare, `startsAt` and `endsAt` are null, and the totals are 0."""
 
-    result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")
+    result: Result = Field(
+        description="The result of the check. `low` means that the income is below 60 % of the"
+        " expected amount. `unchecked` means that it could not be confirmed."
+    )
     is_warning: bool = Field(
         description="True if the income is low, or if mostly idle GPUs earn far below the forecast."
     )
     text: str
-    yardstick: Basis | None = Field(description="The source of the expected rent.")
+    yardstick: Basis | None = Field(
+        description="The source of the expected rent. Null if there is nothing to compare the"
+        " income with."
+    )
     starts_at: int | None
     ends_at: int | None
     busy_gpu_seconds: int
-    hidden_gpu_seconds: int = Field(description="The part that only the energy shows as busy.")
-    expected_usd6: BigInteger = Field(description="The value of the busy hours.")
-    forecast_usd6: BigInteger = Field(description="The forecast's income; 0 without a forecast.")
-    received_usd6: BigInteger = Field(description="Without related parties, fees and royalties.")
+    hidden_gpu_seconds: int = Field(
+        description="GPU-seconds that were reported as idle, but count as busy because of their"
+        " energy use."
+    )
+    expected_usd6: BigInteger = Field(
+        description="The value of the busy GPU-hours at the expected rent, in 10⁻⁶ dollars."
+    )
+    forecast_usd6: BigInteger = Field(
+        description="The value of the hours that the forecast planned to sell, in 10⁻⁶ dollars. 0"
+        " without a forecast."
+    )
+    received_usd6: BigInteger = Field(
+        description="The income received for the period, in 10⁻⁶ dollars. Excludes fees, royalties"
+        " and payments by related parties."
+    )
     missing_usd6: BigInteger
 
 

@@ -122,9 +122,7 @@ async def get_payments(
     address: AddressPath,
     after: CursorQuery = None,
     limit: LimitQuery = 50,
-    sales: Annotated[
-        bool, Query(description="Also list sales of shares, as the page does.")
-    ] = False,
+    sales: Annotated[bool, Query(description="Also list the money from sales of shares.")] = False,
 ) -> PaymentsAnswer:
     """Lists payments, newest first. A payment that arrives while you page does not shift the
     pages."""
@@ -150,7 +148,7 @@ async def get_payments(
 async def get_income(
     request: Request,
     address: AddressPath,
-    days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="Number of days.")] = 30,
+    days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="The number of days to list.")] = 30,
     last: Annotated[date | None, Query(description="The last day to list. Default: today.")] = None,
 ) -> IncomeAnswer:
     """Days are in UTC. Today's income is counted up to the block that the response names."""

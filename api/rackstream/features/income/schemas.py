@@ -26,13 +26,20 @@ from rackstream.schemas import (
 class OperatorLevel(Model):
     """The operator's part of the income, which pays for energy and other running costs."""
 
-    assigned_usd6: BigInteger = Field(description="Total set aside for the operator so far.")
-    earned_usd6: BigInteger = Field(description="The assigned cost of final hours.")
-    escrowed_usd6: BigInteger = Field(description="The assigned cost of hours not yet final.")
+    assigned_usd6: BigInteger = Field(
+        description="Total set aside for the operator so far, in 10⁻⁶ dollars."
+    )
+    earned_usd6: BigInteger = Field(
+        description="The operator's money for hours whose metrics are final, in 10⁻⁶ dollars."
+    )
+    escrowed_usd6: BigInteger = Field(
+        description="The operator's money that is held until its hours' metrics are final, in 10⁻⁶"
+        " dollars."
+    )
     paid_usd6: BigInteger
     shortfall_usd6: BigInteger = Field(
-        description="Running cost up to the block that no income covers yet. The next income pays"
-        " it first."
+        description="Running costs that income has not covered yet, in 10⁻⁶ dollars. The next"
+        " income pays them first."
     )
 
 
@@ -49,15 +56,22 @@ class ReserveLevel(Model):
 
     assigned_usd6: BigInteger
     drawn_usd6: BigInteger
-    share_bps: Bps = Field(description="The reserve's part of income after costs and loans.")
-    target_usd6: BigInteger = Field(description="The reserve stops filling at this amount.")
+    share_bps: Bps = Field(
+        description="The reserve's part of income after costs and loans, in basis points."
+    )
+    target_usd6: BigInteger = Field(
+        description="The balance at which the reserve stops filling, in 10⁻⁶ dollars."
+    )
 
 
 class HoldersLevel(Model):
     """The remaining income, which goes to the holders."""
 
     assigned_usd6: BigInteger
-    streamed_usd6: BigInteger = Field(description="The part passed on to the share's stream.")
+    streamed_usd6: BigInteger = Field(
+        description="The holders' income that was passed to the share contract, which streams it"
+        " to them, in 10⁻⁶ dollars."
+    )
 
 
 class WaterfallAnswer(Model):
@@ -67,9 +81,13 @@ class WaterfallAnswer(Model):
     block: AnswerBlock
     cluster_id: int
     received_usd6: BigInteger
-    undistributed_usd6: BigInteger = Field(description="Received since the last distribution.")
+    undistributed_usd6: BigInteger = Field(
+        description="Income received since the last distribution, in 10⁻⁶ dollars."
+    )
     operator: OperatorLevel
-    tranches: list[TrancheLevel] = Field(description="By seniority.")
+    tranches: list[TrancheLevel] = Field(
+        description="The income that goes to each loan, the most senior first."
+    )
     reserve: ReserveLevel
     holders: HoldersLevel
 
@@ -81,22 +99,36 @@ class PortfolioShare(Row):
     name: str
     symbol: str
     share: Account = Field(description="Address of the cluster's ClusterShare.")
-    units: BigInteger = Field(description="Shares, in 10⁻⁶ share.")
-    supply_units: BigInteger = Field(description="Shares of all holders.")
+    units: BigInteger = Field(description="The shares that the address holds, in 10⁻⁶ shares.")
+    supply_units: BigInteger = Field(
+        description="The shares of all holders together, in 10⁻⁶ shares."
+    )
     pledged_units: BigInteger
     assigned_units: BigInteger = Field(
-        description="Pledged shares whose income goes to somebody else."
+        description="Pledged shares whose income goes to somebody else, in 10⁻⁶ shares."
     )
-    frozen_units: BigInteger = Field(description="Frozen by a legal order; can exceed `units`.")
-    is_frozen: bool = Field(description="Whether an order also holds the income.")
-    claimable_usd6: BigInteger = Field(description="The amount that a claim pays; 0 if `isFrozen`.")
-    held_usd6: BigInteger = Field(description="Income that cannot be claimed while `isFrozen`.")
+    frozen_units: BigInteger = Field(
+        description="The shares frozen by a legal order, in 10⁻⁶ shares. Can exceed `units`."
+    )
+    is_frozen: bool = Field(
+        description="Whether a legal order has frozen the address's income as well as its shares."
+    )
+    claimable_usd6: BigInteger = Field(
+        description="The income that can be claimed now, in 10⁻⁶ dollars. 0 while `isFrozen` is"
+        " true."
+    )
+    held_usd6: BigInteger = Field(
+        description="Income that cannot be claimed because a legal order has frozen it, in 10⁻⁶"
+        " dollars."
+    )
     claimed_usd6: BigInteger
-    earned_usd6: BigInteger = Field(description="Claimable, held and claimed income together.")
-    payee: Account = Field(description="Where claims are paid to.")
+    earned_usd6: BigInteger = Field(
+        description="Claimable, held and claimed income together, in 10⁻⁶ dollars."
+    )
+    payee: Account = Field(description="The address that receives the claimed income.")
     rates: list[IncomeRate] = Field(
-        description="How `earnedUsd6` grows from the block on, also while `isFrozen`. The last rate"
-        " is 0."
+        description="The current and future rates at which `earnedUsd6` grows, even during a"
+        " freeze. The last rate is 0."
     )
 
 
@@ -110,47 +142,57 @@ class PortfolioAnswer(Model):
     claimed_usd6: BigInteger
     earned_usd6: BigInteger
     rates: list[IncomeRate] = Field(
-        description="How `claimableUsd6` grows from the block on: without frozen income."
+        description="The current and future rates at which `claimableUsd6` grows. Excludes frozen"
+        " income."
     )
     holdings: list[PortfolioShare] = Field(
-        description="The clusters in which it has shares or has earned income, by id."
+        description="The clusters in which the address has shares or has earned income, sorted by"
+        " id."
     )
 
 
 class PaidIncome(Model):
     cluster_id: int
     kind: Literal["income", "assigned", "capital", "sale"] = Field(
-        description="income of the address's shares; income that others assigned to it; capital of"
-        " a retired cluster; the price of sold shares, only with `sales=true`."
+        description="The kind of payment. `income`: from the address's own shares. `assigned`:"
+        " income that others assigned to it. `capital`: from a retired cluster. `sale`: the price"
+        " of sold shares, listed only with `sales=true`."
     )
     amount_usd6: BigInteger
     account: Account = Field(
-        description="The wallet that earned it: `owner`, or a lost one that `owner` replaced."
+        description="The wallet that earned the payment: `owner`, or a lost wallet that `owner`"
+        " replaced."
     )
     paid_to: Account
-    paid_at: int = Field(description="Unix seconds.")
+    paid_at: int = Field(description="When the payment was made, in Unix seconds.")
     transaction: Hash
 
 
 class PaymentsAnswer(Model):
     block: AnswerBlock
     owner: Account
-    next: str | None = Field(description="`after` of the next page; null on the last one.")
-    payments: list[PaidIncome] = Field(description="Newest first.")
+    next: str | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
+    payments: list[PaidIncome] = Field(description="The payments, newest first.")
 
 
 class IncomeDay(Model):
-    day: date = Field(description="UTC.")
+    day: date = Field(description="The day on which the income was earned (UTC).")
     cluster_id: int
-    shares_usd6: BigInteger = Field(description="Earned by the address's own shares.")
-    assigned_usd6: BigInteger = Field(description="Income that others have assigned to it.")
+    shares_usd6: BigInteger = Field(
+        description="Income earned by the address's own shares, in 10⁻⁶ dollars."
+    )
+    assigned_usd6: BigInteger = Field(
+        description="Income that others have assigned to the address, in 10⁻⁶ dollars."
+    )
 
 
 class IncomeAnswer(Model):
     block: AnswerBlock
     owner: Account
     days: list[IncomeDay] = Field(
-        description="By day and cluster; days without income are missing."
+        description="The income by day and cluster. Days without income are left out."
     )
 
 

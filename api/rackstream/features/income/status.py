@@ -16,13 +16,25 @@ class IncomeStatusAnswer(Model):
     """Whether the cluster's customers have paid. Times are Unix seconds."""
 
     state: State
-    is_warning: bool = Field(description="True for `overdue`, `low` and `no-income`.")
+    is_warning: bool = Field(
+        description="Whether to show a warning: true if `state` is `overdue`, `low` or `no-income`."
+    )
     title: str = Field(description="The status in a few words.")
     text: str = Field(description="The status in full sentences.")
-    paid_until: int | None = Field(description="The end of the paid time; null without income.")
-    unpaid_days: int = Field(description="The days that are not fully paid yet.")
-    expected_by: int | None = Field(description="The time after which the next payment is overdue.")
-    overdue_days: int = Field(description="The days since an overdue payment usually arrives.")
+    paid_until: int | None = Field(
+        description="The end of the period that customers have paid for, in Unix seconds. Null if"
+        " there is no income yet."
+    )
+    unpaid_days: int = Field(
+        description="The number of days that customers have not fully paid for yet."
+    )
+    expected_by: int | None = Field(
+        description="When the next payment becomes overdue, in Unix seconds. Null if no date is"
+        " expected."
+    )
+    overdue_days: int = Field(
+        description="How many days later than usual the overdue payment is. 0 if none is overdue."
+    )
 
 
 def income_status_answer(status: IncomeStatus) -> IncomeStatusAnswer:

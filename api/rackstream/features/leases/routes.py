@@ -155,8 +155,12 @@ async def get_lease(request: Request, lease_id: _LeaseId) -> LeaseAnswer:
 @routes.api("/v1/index", "Get the GPU price index")
 async def get_index(
     request: Request,
-    model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",
-    region: Annotated[str, Query(max_length=32, description="Default: all together.")] = "",
+    model: Annotated[
+        str, Query(max_length=32, description="Only this GPU model. Default: every model.")
+    ] = "",
+    region: Annotated[
+        str, Query(max_length=32, description="Only this region. Default: all regions together.")
+    ] = "",
 ) -> PriceIndexAnswer:
     """Returns the median price of recent leases, weighted by GPU-hours. The answer also lists those
     leases. Leases by related parties are left out."""

@@ -31,19 +31,28 @@ class ListedLease(Row):
     phase: LeasePhase
     holder: Account
     gpus: int
-    price_usd6: BigInteger = Field(description="Price of a GPU-hour.")
+    price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
     starts_at: int
     ends_at: int
     settled_until: int
     paid_usd6: BigInteger
-    held_usd6: BigInteger = Field(description="The rent of the hours that are not settled.")
-    earned_usd6: BigInteger = Field(description="The cluster's rent, plus any early-end fee.")
-    refunded_usd6: BigInteger = Field(description="Refunds for missing GPU time and an early end.")
+    held_usd6: BigInteger = Field(
+        description="The rent held in escrow for hours that are not settled yet, in 10⁻⁶ dollars."
+    )
+    earned_usd6: BigInteger = Field(
+        description="The rent that the cluster has earned, plus any fee for ending early, in 10⁻⁶"
+        " dollars."
+    )
+    refunded_usd6: BigInteger = Field(
+        description="Refunds for missing GPU time and an early end, in 10⁻⁶ dollars."
+    )
 
 
 class HeldLeasesAnswer(Model):
     block: AnswerBlock
-    next: int | None = Field(description="`before` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `before` to get the next page. Null on the last page."
+    )
     leases: list[ListedLease]
 
 
@@ -51,7 +60,10 @@ class SettledHours(Model):
     starts_at: int
     ends_at: int
     holder: Account = Field(description="The account that gets the refund.")
-    is_stated: bool = Field(description="False if the hours were overdue and count as delivered.")
+    is_stated: bool = Field(
+        description="Whether reporters confirmed these hours. If false, their statement was"
+        " overdue, and the hours count as delivered."
+    )
     missing_gpu_seconds: int
     refund_usd6: BigInteger
     earned_usd6: BigInteger
@@ -61,16 +73,24 @@ class SettledHours(Model):
 class CurtailedHours(Model):
     starts_at: int
     ends_at: int
-    gpus: int = Field(description="GPUs switched off in the whole cluster.")
+    gpus: int = Field(
+        description="The number of GPUs switched off in the whole cluster during these hours."
+    )
 
 
 class LeaseAnswer(ListedLease):
     block: AnswerBlock
-    lessee: Account = Field(description="The account that rented it.")
-    end_fee_bps: Bps = Field(description="Part of the remaining rent that an early end costs.")
-    end_refund_usd6: BigInteger = Field(description="Refunded when it was ended early.")
+    lessee: Account = Field(description="The account that originally rented the GPUs.")
+    end_fee_bps: Bps = Field(
+        description="The fee for ending the lease early, in basis points of the remaining rent."
+    )
+    end_refund_usd6: BigInteger = Field(
+        description="The refund for ending the lease early, in 10⁻⁶ dollars. 0 if it was not ended"
+        " early."
+    )
     deferred_usd6: BigInteger = Field(
-        description="The holder's refunds, of all leases, that the stablecoin has refused so far."
+        description="Refunds still owed to the holder because the stablecoin refused the transfer,"
+        " in 10⁻⁶ dollars. Covers all of the holder's leases."
     )
     settlements: list[SettledHours]
     curtailments: list[CurtailedHours]
@@ -78,23 +98,33 @@ class LeaseAnswer(ListedLease):
 
 class PriceInput(Model):
     lease_id: int
-    block_number: int = Field(description="The block of its `Rented` event.")
+    block_number: int = Field(description="The number of the block in which the lease was rented.")
     region: str
     lessee: Account
     gpu_hours: int = Field(description="GPU-hours rented, less those cut by an early end.")
     price_usd6: BigInteger
-    is_related: bool = Field(description="Related leases do not count for the index.")
+    is_related: bool = Field(
+        description="Whether the lease's customer is a related party of the cluster. The price"
+        " index ignores such leases."
+    )
 
 
 class ListedGpuPrice(Model):
     gpu_model: str
-    region: str | None = Field(description="Null for all regions together.")
+    region: str | None = Field(
+        description="The region that this price covers. Null for all regions together."
+    )
     status: Literal["published", "too-few"]
-    median_usd6: BigInteger | None = Field(description="Per GPU-hour; null with too few leases.")
-    leases: int = Field(description="Those that count.")
+    median_usd6: BigInteger | None = Field(
+        description="The median price of a GPU-hour, in 10⁻⁶ dollars. Null if there are too few"
+        " leases."
+    )
+    leases: int = Field(description="The number of leases that count towards the price index.")
     lessees: int
     gpu_hours: int
-    inputs: list[PriceInput] = Field(description="Cheapest first.")
+    inputs: list[PriceInput] = Field(
+        description="The leases considered for this price, cheapest first."
+    )
 
 
 class PriceIndexAnswer(Model):
@@ -109,7 +139,9 @@ class LeaseDetails(LeaseAnswer):
     """A lease with its login host and SSH key, as `rackstream lease view --json` prints it."""
 
     host: str | None = Field(description="The login host; null until GPUs are assigned.")
-    ssh_key: str = Field(description="The holder's published key; empty if there is none.")
+    ssh_key: str = Field(
+        description="The public SSH key of the lease's holder. Empty if none is published."
+    )
 
 
 class ListedLeaseOffer(Row):
@@ -120,14 +152,16 @@ class ListedLeaseOffer(Row):
     gpu_model: str
     region: str
     gpus_left: int
-    price_usd6: BigInteger = Field(description="Price of a GPU-hour.")
+    price_usd6: BigInteger = Field(description="Price of a GPU-hour, in 10⁻⁶ dollars.")
     starts_at: int
     ends_at: int
     min_hours: int
     end_fee_bps: Bps
     terms_hash: Hash | None
     expires_at: int
-    hold_reason: str | None = Field(description="Why it cannot be rented now; null if it can.")
+    hold_reason: str | None = Field(
+        description="Why the offer cannot be rented now. Null if it can."
+    )
 
 
 def listed_offer(posted: PostedLeaseOffer, now: int, hold_reason: str | None) -> ListedLeaseOffer:

@@ -32,35 +32,56 @@ class DueInstalment(Row):
     """One payment of the loan's schedule. Payments are 30 days apart."""
 
     due_at: int
-    amount_usd6: BigInteger = Field(description="Interest and principal.")
-    left_usd6: BigInteger = Field(description="Principal that is left then.")
+    amount_usd6: BigInteger = Field(
+        description="The payment due, interest and principal together, in 10⁻⁶ dollars."
+    )
+    left_usd6: BigInteger = Field(
+        description="The principal still owed after this payment, in 10⁻⁶ dollars."
+    )
 
 
 class ClusterLoan(Row):
-    loan: Account = Field(description="Address of the Facility.")
+    loan: Account = Field(description="The address of the loan's `Facility` contract.")
     name: str
-    is_open: bool = Field(description="Whether its terms are set. All else is 0 before.")
-    principal_usd6: BigInteger = Field(description="The maximum amount of the loan.")
-    rate_bps: int = Field(description="Simple interest a year, in 1/10,000.")
+    is_open: bool = Field(
+        description="Whether the loan's terms have been set. Until then, its amounts and times are"
+        " 0."
+    )
+    principal_usd6: BigInteger = Field(
+        description="The maximum amount of the loan, in 10⁻⁶ dollars."
+    )
+    rate_bps: int = Field(description="The annual rate of simple interest, in basis points.")
     lend_until: int
-    starts_at: int = Field(description="When repayment begins.")
-    grace_seconds: int = Field(description="The loan is in default once it is later than this.")
+    starts_at: int = Field(description="When repayment begins, in Unix seconds.")
+    grace_seconds: int = Field(
+        description="How late a payment may be before the loan is in default, in seconds."
+    )
     lent_usd6: BigInteger
-    debt_usd6: BigInteger = Field(description="Principal and interest owed now.")
-    paid_usd6: BigInteger = Field(description="Total paid to lenders so far.")
-    lendable_usd6: BigInteger = Field(description="The amount that can be lent now.")
+    debt_usd6: BigInteger = Field(description="Principal and interest owed now, in 10⁻⁶ dollars.")
+    paid_usd6: BigInteger = Field(description="Total paid to lenders so far, in 10⁻⁶ dollars.")
+    lendable_usd6: BigInteger = Field(
+        description="The amount that can be lent now, in 10⁻⁶ dollars."
+    )
     late_seconds: int = Field(description="Seconds by which payments are behind schedule.")
     is_in_default: bool
-    is_swept: bool = Field(description="Whether all income repays it.")
-    schedule: list[DueInstalment] = Field(description="Empty until somebody has lent.")
+    is_swept: bool = Field(
+        description="Whether a cash sweep is on: all available income goes to repay this loan."
+    )
+    schedule: list[DueInstalment] = Field(
+        description="The loan's scheduled payments. Empty until somebody has lent."
+    )
     agent: Account = Field(description="The account that acts for the lenders.")
-    agent_stake_usd6: BigInteger = Field(description="The part of the debt owed to the agent.")
+    agent_stake_usd6: BigInteger = Field(
+        description="The part of the debt that is owed to the lenders' agent, in 10⁻⁶ dollars."
+    )
     warnings: list[str] = Field(description="Risks for lenders under contracts before 0.4.0.")
 
 
 class ListedLoan(ClusterLoan):
     cluster_id: int
-    rank: int = Field(description="1 is the cluster's most senior loan.")
+    rank: int = Field(
+        description="The loan's place in the order of repayment. 1 is the most senior."
+    )
 
 
 class DebtCoverage(Model):
@@ -68,17 +89,26 @@ class DebtCoverage(Model):
 
     since: int
     until: int
-    earned_usd6: BigInteger = Field(description="Income in this period, after running cost.")
-    due_usd6: BigInteger = Field(description="Due to lenders in this time.")
-    ratio_bps: int | None = Field(description="In 1/10,000, rounded down.")
+    earned_usd6: BigInteger = Field(
+        description="Income in this period, after running cost, in 10⁻⁶ dollars."
+    )
+    due_usd6: BigInteger = Field(
+        description="The payments due to lenders in this period, in 10⁻⁶ dollars."
+    )
+    ratio_bps: int | None = Field(
+        description="Income after running cost divided by the payments due, in basis points,"
+        " rounded down. Null if nothing was due."
+    )
 
 
 class OfficeConsent(Row):
     office: OfficeName
     account: Account
-    agreed: bool = Field(description="False if the party objected.")
+    agreed: bool = Field(
+        description="True if the party agreed to the change, false if it objected."
+    )
     given_at: int
-    lapses_at: int = Field(description="Unix second at which this answer expires.")
+    lapses_at: int = Field(description="When this consent or objection expires, in Unix seconds.")
 
 
 class CallTerm(Row):
@@ -90,14 +120,17 @@ class WaitingCall(Row):
     """A proposed change to a cluster. The change is waiting for consent or for execution."""
 
     id: Hash
-    title: str = Field(description="A description of the call.")
+    title: str = Field(description="A description of the proposed change.")
     terms: list[CallTerm]
     target: Account
     data: str = Field(pattern="^0x[0-9a-f]*$", description="Calldata for `target`.")
     consents: list[OfficeConsent]
-    waits_for: list[OfficeName] = Field(description="Offices whose consent is missing.")
+    waits_for: list[OfficeName] = Field(
+        description="The roles that still have to agree to the change."
+    )
     ready_at: int | None = Field(
-        description="When anybody can have it done; null while a consent is missing."
+        description="The time from which anybody can execute the change, in Unix seconds. Null"
+        " while a consent is missing."
     )
 
 
@@ -106,19 +139,28 @@ class LoansAnswer(Model):
 
     block: AnswerBlock
     cluster_id: int
-    debt_usd6: BigInteger = Field(description="Total debt of all loans.")
-    value_usd6: BigInteger = Field(description="Cost of the accepted GPUs less depreciation.")
+    debt_usd6: BigInteger = Field(description="Total debt of all loans, in 10⁻⁶ dollars.")
+    value_usd6: BigInteger = Field(
+        description="Cost of the accepted GPUs less depreciation, in 10⁻⁶ dollars."
+    )
     loan_to_value_bps: int | None = Field(
-        description="`debtUsd6` ÷ `valueUsd6` in 1/10,000, rounded up; null without accepted GPUs."
+        description="The debt divided by the hardware's book value, in basis points, rounded up."
+        " Null until GPUs are accepted."
     )
     coverage: DebtCoverage | None = Field(
-        description="Coverage of the last 30 days; null until a day after repayment has begun, or"
-        " if the node omits events."
+        description="How well income covered the loan payments of the last 30 days. Null until a"
+        " day after repayment has begun, or if the RPC node omits events."
     )
-    overdue_usd6: BigInteger = Field(description="Arrears of late loans. `coverage` ignores them.")
-    loans: list[ClusterLoan] = Field(description="By seniority.")
+    overdue_usd6: BigInteger = Field(
+        description="The overdue payments of all loans, in 10⁻⁶ dollars. `coverage` does not"
+        " include them."
+    )
+    loans: list[ClusterLoan] = Field(description="The cluster's loans, the most senior first.")
     waiting_calls: list[WaitingCall]
-    promises: list[OfferingTerm] = Field(description="Show these promises to a lender.")
+    promises: list[OfferingTerm] = Field(
+        description="What the cluster promises its lenders, in words. Show this before somebody"
+        " lends."
+    )
 
 
 def loans_answer(

@@ -14,34 +14,53 @@ from rackstream.schemas import AnswerBlock, Model, Row
 
 
 class ListedNotice(Row):
-    id: str = Field(description="Stays the same for as long as the notice applies.")
-    kind: str = Field(description="Such as `late-loan`. Later releases can add kinds.")
-    subkind: str = Field(description="`kind`, or a special case of it: `unchecked-income`.")
+    id: str = Field(
+        description="The notice's id. It stays the same for as long as the notice applies."
+    )
+    kind: str = Field(
+        description="The kind of notice, such as `late-loan`. Later releases can add kinds."
+    )
+    subkind: str = Field(
+        description="A more specific kind, such as `unchecked-income`. Equals `kind` if there is"
+        " none."
+    )
     weight: Literal["info", "warning", "alert"]
-    cluster_id: int | None = Field(description="Null if it concerns the wallet in all clusters.")
+    cluster_id: int | None = Field(
+        description="The cluster that the notice is about. Null if it concerns the wallet in all"
+        " clusters."
+    )
     title: str
     text: str
     deadline: int | None
     action: str
-    path: str = Field(description="The page for the action, on this server.")
+    path: str = Field(
+        description="The path of the page on this server where the user can act on the notice."
+    )
     command: str
 
 
 class NoticesAnswer(Model):
     block: AnswerBlock
-    notices: list[ListedNotice] = Field(description="The most severe first, then by deadline.")
+    notices: list[ListedNotice] = Field(
+        description="The notices, the most severe first, then by deadline."
+    )
 
 
 class ListedProtection(Row):
     topic: Topic
-    standing: Standing = Field(description="Unless it is `protected`, show it as a risk.")
+    standing: Standing = Field(
+        description="The result of this check of investor protection. Show any value but"
+        " `protected` as a risk."
+    )
     title: str
     text: str
 
 
 class ProtectionsAnswer(Model):
     block: AnswerBlock
-    protections: list[ListedProtection] = Field(description="The missing ones first.")
+    protections: list[ListedProtection] = Field(
+        description="The cluster's investor protections, the missing ones first."
+    )
 
 
 def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:

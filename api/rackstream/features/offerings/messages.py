@@ -229,6 +229,8 @@ def _wrong_state(fields: Mapping[str, Any]) -> str:
 
 def _out_of_range(fields: Mapping[str, Any]) -> str:
     left = fields["limit"]
+    if left == 1:
+        return "Only 1 share is left."
     return (
         f"{left:,} shares are left. Subscribe 1 to {left:,}." if left else "All shares are taken."
     )

@@ -23,27 +23,43 @@ class ListedOffering(Model):
     cluster_id: int
     state: State
     is_open: bool = Field(description="Whether investors can subscribe now.")
-    price_usd6: BigInteger = Field(description="Price of a share.")
-    soft_cap_shares: int = Field(description="Fewest shares that must be issued.")
+    price_usd6: BigInteger = Field(description="Price of a share, in 10⁻⁶ dollars.")
+    soft_cap_shares: int = Field(
+        description="The fewest whole shares that must be issued for the offering to succeed."
+    )
     hard_cap_shares: int = Field(description="The most shares that can be subscribed.")
     subscribed_shares: int
     issued_shares: int
-    subscribers: int = Field(description="Investors, whatever the number of their wallets.")
+    subscribers: int = Field(
+        description="The number of investors who subscribed. An investor with several wallets"
+        " counts once."
+    )
     closes_at: int = Field(description="Unix second at which subscriptions close.")
     deliver_by: int = Field(description="Unix second by which the cluster must be live.")
-    on_order_bps: Bps = Field(description="Part that the payee gets when the shares are sold.")
+    on_order_bps: Bps = Field(
+        description="The part of the raised money that the supplier gets as soon as the shares are"
+        " sold, in basis points."
+    )
     escrow_usd6: BigInteger
-    released_usd6: BigInteger = Field(description="Paid to the payee.")
-    returned_usd6: BigInteger = Field(description="The part that the payee has given back.")
+    released_usd6: BigInteger = Field(
+        description="The money paid to the hardware supplier so far, in 10⁻⁶ dollars."
+    )
+    returned_usd6: BigInteger = Field(
+        description="The money that the hardware supplier has given back, in 10⁻⁶ dollars."
+    )
     refunded_usd6: BigInteger
     planned_gpus: int
-    accepted_gpus: int = Field(description="GPUs that have passed their test.")
+    accepted_gpus: int = Field(
+        description="The number of GPUs that have passed the acceptance test."
+    )
 
 
 class ListedOfferings(Model):
     block: AnswerBlock
     total: int = Field(description="Number of offerings on chain.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     offerings: list[ListedOffering]
 
 
@@ -56,16 +72,26 @@ class OfferingAnswer(ListedOffering):
     block: AnswerBlock
     vehicle: Account = Field(description="The contract that issues the cluster's shares.")
     payee: Account = Field(description="The supplier, who is paid for the hardware.")
-    prospectus: Hash = Field(description="SHA-256.")
+    prospectus: Hash = Field(description="The SHA-256 hash of the prospectus.")
     prospectus_path: str | None = Field(
-        description="Where this server has the file with that hash; null if it has none."
+        description="The path of the prospectus on this server. Null if the server does not have"
+        " the file."
     )
-    terms: list[OfferingTerm] = Field(description="All terms, in words. Show them to a subscriber.")
-    promises: dict[str, list[OfferingTerm]] = Field(description="The promises to each party.")
-    releasable_usd6: BigInteger = Field(description="Due to the payee and not paid yet.")
+    terms: list[OfferingTerm] = Field(
+        description="All terms of the offering, in words. Show them before somebody subscribes."
+    )
+    promises: dict[str, list[OfferingTerm]] = Field(
+        description="What the offering promises, in words, grouped by the party that it is"
+        " promised to."
+    )
+    releasable_usd6: BigInteger = Field(
+        description="The money that is due to the hardware supplier and not paid yet, in 10⁻⁶"
+        " dollars."
+    )
     hardware_price_usd6: BigInteger
     test_ends_with: int = Field(
-        description="Last epoch of the running acceptance test; 0 before the cluster is live."
+        description="The last hour of the running acceptance test, in hours since 1970. 0 until"
+        " the cluster is live."
     )
 
 

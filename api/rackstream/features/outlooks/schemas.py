@@ -34,16 +34,26 @@ class OutlookCase(Row):
     `defaultMonth` count from 1, and are null if the event never happens."""
 
     rent_change_bps: int
-    return_bps: int = Field(description="The internal rate of return a year.")
-    return_without_outside_bps: int = Field(description="Without the income from outside.")
+    return_bps: int = Field(description="The annual internal rate of return, in basis points.")
+    return_without_outside_bps: int = Field(
+        description="The annual return without the income that the operator reports from outside"
+        " the platform, in basis points."
+    )
     back_per_share_usd6: BigInteger
     back_per_dollar_usd6: BigInteger
     payback_month: int | None
-    lowest_dscr_bps: int | None = Field(description="Null without loans.")
+    lowest_dscr_bps: int | None = Field(
+        description="The lowest monthly debt service coverage ratio, in basis points. Null without"
+        " loans."
+    )
     default_month: int | None
-    break_even_rent_usd6: BigInteger | None = Field(description="Today's rent for a zero return.")
+    break_even_rent_usd6: BigInteger | None = Field(
+        description="The lowest starting rent per GPU-hour at which holders get the share price"
+        " back, in 10⁻⁶ dollars. Null if no rent is enough."
+    )
     break_even_token_prices: dict[str, BigInteger] | None = Field(
-        description="The same in 10⁻⁶ dollars for a million tokens of each kind."
+        description="The token prices at which holders get the share price back, in 10⁻⁶ dollars"
+        " per million tokens of each kind. Null unless token prices are given and can break even."
     )
     months: list[OutlookMonth]
 
@@ -52,23 +62,52 @@ class OutlookAnswer(Model):
     """A share's expected return. It is a calculation, not advice or a promise. If `cases` is empty,
     `missing` says why."""
 
-    block: AnswerBlock | None = Field(description="Null for a cluster's file.")
-    basis: Basis = Field(description="The source of the rent and the hours sold.")
-    based_from: int | None = Field(description="The Unix time from which the rent was measured.")
-    based_until: int | None = Field(description="The Unix time until which the rent was measured.")
-    price_usd6: BigInteger = Field(description="Price of a share.")
-    rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour.")
-    outside_usd6: BigInteger = Field(description="The part of the rent that the operator reported.")
-    index_usd6: BigInteger | None = Field(description="The lease price index of the GPU model.")
-    rent_trend_bps: int | None = Field(
-        description="The rent's measured annual change; null before four whole months."
+    block: AnswerBlock | None = Field(
+        description="The block at which the chain was read. Null if the outlook was computed from"
+        " a cluster's file."
     )
-    utilisation_bps: int = Field(description="The part of all GPU-hours assumed to be sold.")
-    resale_usd6: BigInteger = Field(description="Resale price of one GPU, after the last month.")
-    income_per_million_tokens_usd6: BigInteger | None = Field(description="If tokens are given.")
-    cost_per_million_tokens_usd6: BigInteger | None = Field(description="Their running cost.")
+    basis: Basis = Field(description="The source of the assumed rent and utilisation.")
+    based_from: int | None = Field(
+        description="The start of the period in which the rent was measured, in Unix seconds. Null"
+        " if it was not measured."
+    )
+    based_until: int | None = Field(
+        description="The end of the period in which the rent was measured, in Unix seconds. Null"
+        " if it was not measured."
+    )
+    price_usd6: BigInteger = Field(description="Price of a share, in 10⁻⁶ dollars.")
+    rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour, in 10⁻⁶ dollars.")
+    outside_usd6: BigInteger = Field(
+        description="The part of the rent per GPU-hour that the operator reports from outside the"
+        " platform, in 10⁻⁶ dollars."
+    )
+    index_usd6: BigInteger | None = Field(
+        description="The lease price index of this GPU model, in 10⁻⁶ dollars per GPU-hour. Null"
+        " if there is no index."
+    )
+    rent_trend_bps: int | None = Field(
+        description="The measured change of the rent per year, in basis points. Null until four"
+        " whole months are measured."
+    )
+    utilisation_bps: int = Field(
+        description="The part of all GPU-hours assumed to be sold, in basis points."
+    )
+    resale_usd6: BigInteger = Field(
+        description="Resale price of one GPU, after the last month, in 10⁻⁶ dollars."
+    )
+    income_per_million_tokens_usd6: BigInteger | None = Field(
+        description="The income per million tokens sold, in 10⁻⁶ dollars. Null unless token prices"
+        " are given."
+    )
+    cost_per_million_tokens_usd6: BigInteger | None = Field(
+        description="The running cost per million tokens sold, in 10⁻⁶ dollars. Null unless token"
+        " prices are given."
+    )
     notes: list[str]
-    warning: str | None = Field(description="Set if too little is measured to rely on.")
+    warning: str | None = Field(
+        description="A warning that too little has been measured to rely on this outlook. Null"
+        " otherwise."
+    )
     missing: str | None
     cases: list[OutlookCase]
 
@@ -77,13 +116,21 @@ class DeliveryAnswer(Model):
     """The issuer's forecast, next to what the cluster has delivered."""
 
     verdict: str
-    revenue_bps: int = Field(description="The estimated revenue as a part of the forecast's.")
+    revenue_bps: int = Field(
+        description="The estimated actual revenue, in basis points of the forecast revenue."
+    )
     forecast_rent_usd6: BigInteger
-    rent_usd6: BigInteger = Field(description="The outlook's rent per busy GPU-hour.")
+    rent_usd6: BigInteger = Field(
+        description="The rent per busy GPU-hour that the current outlook uses, in 10⁻⁶ dollars."
+    )
     forecast_utilisation_bps: int
-    utilisation_bps: int = Field(description="The part of the GPU time that was busy.")
+    utilisation_bps: int = Field(
+        description="The part of the GPU time that was busy, in basis points."
+    )
     forecast_per_share_usd6: BigInteger
-    per_share_usd6: BigInteger = Field(description="The holders' income since the start.")
+    per_share_usd6: BigInteger = Field(
+        description="The holders' income per share since the start, in 10⁻⁶ dollars."
+    )
 
 
 class PayersAnswer(Model):
@@ -92,24 +139,50 @@ class PayersAnswer(Model):
 
     block: AnswerBlock
     hours: int
-    inference_usd6: BigInteger = Field(description="Through gateways, before fees and royalties.")
+    inference_usd6: BigInteger = Field(
+        description="Income from inference sold through gateways, before fees and royalties, in"
+        " 10⁻⁶ dollars."
+    )
     leases_usd6: BigInteger
-    outside_usd6: BigInteger = Field(description="Outside income, as the operator reports it.")
+    outside_usd6: BigInteger = Field(
+        description="Income from outside the platform, as the operator reports it, in 10⁻⁶ dollars."
+    )
     payers: int
-    largest_bps: int = Field(description="The largest payer's part of what the payers paid.")
+    largest_bps: int = Field(
+        description="The largest payer's part of all customer payments, in basis points."
+    )
     related_usd6: BigInteger
     unknown_usd6: BigInteger
-    contracted_usd6: BigInteger = Field(description="Rent of unrelated lessees for later hours.")
+    contracted_usd6: BigInteger = Field(
+        description="The rent for future hours that unrelated customers have already leased, in"
+        " 10⁻⁶ dollars."
+    )
     contracted_until: int | None
     busy_gpu_seconds: int
-    unpaid_gpu_seconds: int | None = Field(description="Null if billed time is not reported.")
-    per_busy_hour_usd6: BigInteger | None = Field(description="Without related parties and fees.")
-    covered_usd6: BigInteger = Field(description="Income from outside that is for these hours.")
-    covered_gpu_seconds: int = Field(description="The busy time in its periods.")
+    unpaid_gpu_seconds: int | None = Field(
+        description="Busy GPU-seconds that earned no income. Null if unknown, because agents do"
+        " not report billable time."
+    )
+    per_busy_hour_usd6: BigInteger | None = Field(
+        description="Revenue per busy GPU-hour, without fees and payments by related parties, in"
+        " 10⁻⁶ dollars. Null if it cannot be estimated."
+    )
+    covered_usd6: BigInteger = Field(
+        description="Income earned outside the platform in the measured hours, whenever it was"
+        " paid, in 10⁻⁶ dollars."
+    )
+    covered_gpu_seconds: int = Field(
+        description="Busy GPU-seconds in the hours that earned income outside the platform."
+    )
     offices: dict[str, list[Account]]
-    one_off_usd6: BigInteger = Field(description="The income that came as one-off payments.")
+    one_off_usd6: BigInteger = Field(
+        description="The income that came as one-off payments, in 10⁻⁶ dollars."
+    )
     income_check: IncomeCheckAnswer
-    income_status: IncomeStatusAnswer | None = Field(description="Null unless the cluster runs.")
+    income_status: IncomeStatusAnswer | None = Field(
+        description="Whether customers' payments are up to date. Null unless the cluster is"
+        " operating."
+    )
 
 
 def outlook_answer(

@@ -22,9 +22,9 @@ routes: Final = Routes(
 )
 
 
-@routes.api("/v1/clusters/{id}/parties", "Get who is behind a cluster", 404)
+@routes.api("/v1/clusters/{id}/parties", "List the parties behind a cluster", 404)
 async def get_parties(request: Request, cluster_id: ClusterIdPath) -> PartiesAnswer:
-    """Returns each officer with what it says of itself, and the operator's record on chain."""
+    """Returns each party's role and self-description, and the operator's track record."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     parties = await site.get(PartyReader).read(reading, cluster_id)

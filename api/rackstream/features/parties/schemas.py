@@ -11,17 +11,31 @@ class OperatorRecord(Model):
     """The record of an operator's clusters while it ran them. It can be ten minutes old."""
 
     clusters: int
-    hours: int = Field(description="Measured hours, added up over the clusters.")
-    months: int = Field(description="The same in whole months of 30 days.")
+    hours: int = Field(description="The measured hours of all the operator's clusters together.")
+    months: int = Field(
+        description="The measured time of all the operator's clusters, in whole months of 30 days."
+    )
     contracted_gpu_seconds: int
     available_gpu_seconds: int
     busy_gpu_seconds: int
-    holders_usd6: BigInteger = Field(description="Assigned to holders, from income of any kind.")
-    customers_usd6: BigInteger = Field(description="Income from unrelated customers on chain.")
+    holders_usd6: BigInteger = Field(
+        description="Income of any kind that went to the holders of the operator's clusters, in"
+        " 10⁻⁶ dollars."
+    )
+    customers_usd6: BigInteger = Field(
+        description="Income from unrelated customers on chain, in 10⁻⁶ dollars."
+    )
     related_usd6: BigInteger
-    reported_usd6: BigInteger = Field(description="Reported as earned outside the platform.")
-    defaults: int = Field(description="Clusters that are in default, or were auctioned for one.")
-    dismissals: int = Field(description="Resignations count too.")
+    reported_usd6: BigInteger = Field(
+        description="Income that the operator reported from outside the platform, in 10⁻⁶ dollars."
+    )
+    defaults: int = Field(
+        description="The number of the operator's clusters that are in default, or were auctioned"
+        " after a default."
+    )
+    dismissals: int = Field(
+        description="How often the operator was dismissed from a cluster, or resigned."
+    )
 
 
 class ListedParty(Model):
@@ -33,7 +47,9 @@ class ListedParty(Model):
     website: str | None
     contact: str | None
     namesakes: list[Account] = Field(description="Other addresses that use this name.")
-    record: OperatorRecord | None = Field(description="Null except for an operator.")
+    record: OperatorRecord | None = Field(
+        description="The operator's track record. Null if this party is not an operator."
+    )
 
 
 class PartiesAnswer(Model):

@@ -125,7 +125,7 @@ async def get_purchase(
     return await next_step(request, replace(plan, later=()) if is_batch(request) else plan)
 
 
-@routes.api("/v1/portfolio/{address}/valuation", "Get value and concentration", 400)
+@routes.api("/v1/portfolio/{address}/valuation", "Get a portfolio's value and concentration", 400)
 async def get_valuation(
     request: Request,
     address: AddressPath,
@@ -198,13 +198,29 @@ async def get_purchase_plan(
     request: Request,
     address: AddressPath,
     dollars: Annotated[
-        str, Query(max_length=30, description="The maximum to spend.", examples=["10000"])
+        str, Query(max_length=30, description="The most to spend, in dollars.", examples=["10000"])
     ],
-    cap: Annotated[int, Query(ge=1, le=100, description="Cap per operator, in %.")] = 40,
+    cap: Annotated[
+        int,
+        Query(
+            ge=1, le=100, description="The largest part that any one operator may get, in percent."
+        ),
+    ] = 40,
     premium: Annotated[
-        int, Query(ge=0, le=MAX_PREMIUM_PERCENT, description="Per cent above book value, at most.")
+        int,
+        Query(
+            ge=0,
+            le=MAX_PREMIUM_PERCENT,
+            description="The most to pay above a share's book value, in percent.",
+        ),
     ] = 50,
-    name: Annotated[str, Query(max_length=200, description="Tells purchases apart.")] = "",
+    name: Annotated[
+        str,
+        Query(
+            max_length=200,
+            description="A name for this purchase. Use a new one to spend the same amount again.",
+        ),
+    ] = "",
 ) -> PurchaseAnswer:
     """Returns the trades that `rackstream portfolio buy` would make. They are computed at the
     newest block, even if that block is not final."""

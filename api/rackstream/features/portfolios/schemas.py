@@ -33,39 +33,58 @@ class PositionAmounts(Model):
 
     paid_usd6: BigInteger
     returned_usd6: BigInteger = Field(
-        description="Sales, refunds, proceeds and repaid principal; or what was borrowed."
+        description="Money received from sales, refunds, proceeds and repaid principal, in 10⁻⁶"
+        " dollars. For a borrower, the amount borrowed."
     )
     income_usd6: BigInteger
-    book_usd6: SignedInteger = Field(description="The worth by book value. A debt is negative.")
-    bid_usd6: SignedInteger = Field(
-        description="The worth at the open bids for shares, or in a default for the hardware."
+    book_usd6: SignedInteger = Field(
+        description="The position's book value, in 10⁻⁶ dollars. A debt is negative."
     )
-    unbid_units: BigInteger = Field(description="The shares that no bid would take.")
+    bid_usd6: SignedInteger = Field(
+        description="The position's value at the open bids for its shares, in 10⁻⁶ dollars. In a"
+        " default, bids for the hardware are used."
+    )
+    unbid_units: BigInteger = Field(
+        description="The shares that the open bids are too few to buy, in 10⁻⁶ shares."
+    )
     gain_usd6: SignedInteger | None = Field(
-        description="Null if a transfer makes the cost unknown."
+        description="The gain at book value, in 10⁻⁶ dollars. Null if a transfer makes the cost"
+        " unknown."
     )
     known_gain_usd6: SignedInteger = Field(
-        description="The gain at book value, with each transfer at its day's book value."
+        description="The gain at book value, in 10⁻⁶ dollars. Transferred shares count at their"
+        " book value on the day of the transfer."
     )
     bid_gain_usd6: SignedInteger | None = Field(
-        description="The gain at `bidUsd6`. Null if `gainUsd6` is, or if some shares have no bid."
+        description="The gain if the position were sold at the open bids, in 10⁻⁶ dollars. Null if"
+        " the cost is unknown, or some shares have no bid."
     )
-    value_usd6: SignedInteger = Field(description="Book value, plus money that waits for a claim.")
-    taken_out_usd6: SignedInteger = Field(description="Income and returned money that was paid.")
+    value_usd6: SignedInteger = Field(
+        description="The book value plus unclaimed money, in 10⁻⁶ dollars."
+    )
+    taken_out_usd6: SignedInteger = Field(
+        description="Income and returned money that has already been paid out, in 10⁻⁶ dollars."
+    )
     current_value_usd6: SignedInteger = Field(
-        description="The value that pages show: the lower of cost and book value, plus money that"
-        " waits for a claim. In a default, the hardware counts at most at its auction price."
+        description="The value shown on the web pages, in 10⁻⁶ dollars: the lower of cost and book"
+        " value, plus unclaimed money. In a default, the hardware counts at most at its auction"
+        " price."
     )
     current_gain_usd6: SignedInteger | None = Field(
-        description="The gain at that value. Null if no cost is known."
+        description="The gain if the position is worth `currentValueUsd6`, in 10⁻⁶ dollars. Null"
+        " if no cost is known."
     )
     paid_back_bps: int | None = Field(
-        description="Income and returned money ÷ what was invested, without borrowed money."
+        description="How much of the investment has come back as income and returned money, in"
+        " basis points. Excludes borrowed money. Null if nothing was invested."
     )
-    invested_usd6: BigInteger = Field(description="`paidUsd6` without a borrower's repayments.")
+    invested_usd6: BigInteger = Field(
+        description="The amount invested, in 10⁻⁶ dollars: `paidUsd6` without a borrower's"
+        " repayments."
+    )
     lost_usd6: BigInteger = Field(
-        description="The principal, or the cost of the shares, that a retired cluster did not"
-        " return. Income is not deducted."
+        description="The principal or share cost that a retired cluster did not pay back, in 10⁻⁶"
+        " dollars. Income received does not reduce it."
     )
 
 
@@ -73,7 +92,7 @@ class ListedPosition(PositionAmounts):
     kind: PositionKind
     cluster_id: int
     units: BigInteger
-    basis: Basis = Field(description="What `currentValueUsd6` rests on.")
+    basis: Basis = Field(description="The valuation method behind `currentValueUsd6`.")
     notes: list[str]
     is_in_default: bool
 
@@ -84,7 +103,10 @@ class ListedEntry(Row):
     time: int
     cluster_id: int
     kind: EntryKind
-    units: SignedInteger = Field(description="Shares; for a loan, its vault shares.")
+    units: SignedInteger = Field(
+        description="The change in the address's shares (for a loan, its vault shares), in 10⁻⁶"
+        " shares."
+    )
     amount_usd6: SignedInteger
     transaction: Hash
 
@@ -93,24 +115,37 @@ class AnnualReturnAnswer(Model):
     """The internal rate of return of the shares and the loans to clusters."""
 
     irr_bps: int | None
-    since: int | None = Field(description="The time of the first investment.")
-    note: str | None = Field(description="What is left out, or why the return is unknown.")
+    since: int | None = Field(
+        description="The time of the first investment, in Unix seconds. Null if none is known."
+    )
+    note: str | None = Field(
+        description="A note on what the return leaves out, or why it is unknown. Null if there is"
+        " nothing to say."
+    )
 
 
 class PositionsAnswer(Model):
     block: AnswerBlock
-    claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
+    claimable_usd6: BigInteger = Field(
+        description="All money that the address can claim now, income or otherwise, in 10⁻⁶"
+        " dollars."
+    )
     total: PositionAmounts
     annual_return: AnnualReturnAnswer
     positions: list[ListedPosition]
-    trades: list[ListedEntry] = Field(description="Oldest first.")
+    trades: list[ListedEntry] = Field(
+        description="The transactions that changed the address's positions, oldest first."
+    )
 
 
 class ListedExposure(Row):
     name: str
     cluster_ids: list[int]
     book_usd6: BigInteger
-    part_bps: Bps = Field(description="Its part of the portfolio's book value, rounded down.")
+    part_bps: Bps = Field(
+        description="This group's part of the portfolio's book value, in basis points, rounded"
+        " down."
+    )
 
 
 class ConvertedAmounts(Model):
@@ -130,17 +165,29 @@ class ValuationAnswer(Model):
 
     block: AnswerBlock
     book_usd6: BigInteger = Field(
-        description="Its part of hardware after depreciation + reserve − loans, in all clusters."
+        description="The book value of all the address's shares, in 10⁻⁶ dollars: their part of"
+        " the depreciated hardware and the reserves, less loans."
     )
-    claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
-    daily_usd6: BigInteger = Field(description="Income of 24 hours at the present rate.")
-    income_per_day_usd6: BigInteger | None = Field(description="The average of the last 30 days.")
+    claimable_usd6: BigInteger = Field(
+        description="All money that the address can claim now, income or otherwise, in 10⁻⁶"
+        " dollars."
+    )
+    daily_usd6: BigInteger = Field(
+        description="Income of 24 hours at the present rate, in 10⁻⁶ dollars."
+    )
+    income_per_day_usd6: BigInteger | None = Field(
+        description="The average daily income of the last 30 days, in 10⁻⁶ dollars. Null if"
+        " unknown."
+    )
     operators: list[ListedExposure] = Field(
-        description="A cluster counts for each of its operators."
+        description="The portfolio's book value by operator. A cluster with several operators"
+        " counts for each."
     )
     regions: list[ListedExposure]
     gpu_models: list[ListedExposure]
-    converted: ConvertedAmounts | None = Field(description="Null without `currency`.")
+    converted: ConvertedAmounts | None = Field(
+        description="The amounts in the requested `currency`. Null if none was requested."
+    )
 
 
 class PlannedTrade(Model):
@@ -148,8 +195,8 @@ class PlannedTrade(Model):
     operators: list[Account]
     offer_id: Hash
     units: BigInteger
-    price_usd6: BigInteger = Field(description="Price of a whole share.")
-    book_usd6: BigInteger = Field(description="Book value of a whole share.")
+    price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
+    book_usd6: BigInteger = Field(description="Book value of a whole share, in 10⁻⁶ dollars.")
     cost_usd6: BigInteger
 
 
@@ -157,8 +204,12 @@ class PurchaseAnswer(Model):
     """A purchase spread across clusters. Its budget is the sum of the three `…Usd6` fields."""
 
     block: AnswerBlock
-    spent_usd6: BigInteger = Field(description="Spent by earlier trades of this purchase.")
-    cost_usd6: BigInteger = Field(description="Total cost of `trades`.")
+    spent_usd6: BigInteger = Field(
+        description="The amount that earlier trades of this purchase have spent, in 10⁻⁶ dollars."
+    )
+    cost_usd6: BigInteger = Field(
+        description="The total cost of the planned trades, in 10⁻⁶ dollars."
+    )
     unplaced_usd6: BigInteger
     trades: list[PlannedTrade]
     notes: list[str]

@@ -20,27 +20,43 @@ class ListedPrepayment(Row):
     starts_at: int
     ends_at: int
     refund_to: Account | None = Field(
-        description="Null if the cluster keeps the rest after a sale."
+        description="The address that is refunded the unearned rent if the cluster is sold. Null"
+        " if the prepayment is not refundable."
     )
     released_usd6: BigInteger
-    due_usd6: BigInteger = Field(description="Earned, but not released yet.")
+    due_usd6: BigInteger = Field(
+        description="Prepaid rent that is earned but not yet released to the cluster, in 10⁻⁶"
+        " dollars."
+    )
     unearned_usd6: BigInteger
     refunded_usd6: BigInteger
 
 
 class PrepaidTotals(Model):
-    due_usd6: BigInteger = Field(description="Earned, but not released yet.")
-    unearned_usd6: BigInteger = Field(description="Held for the future, or for a refund.")
-    refundable_usd6: BigInteger = Field(description="The unearned part that a sale would refund.")
+    due_usd6: BigInteger = Field(
+        description="Prepaid rent that is earned but not yet released to the cluster, in 10⁻⁶"
+        " dollars."
+    )
+    unearned_usd6: BigInteger = Field(
+        description="Prepaid rent that is not earned yet, and is held for future days or a refund,"
+        " in 10⁻⁶ dollars."
+    )
+    refundable_usd6: BigInteger = Field(
+        description="The unearned rent that would be refunded if the cluster were sold, in 10⁻⁶"
+        " dollars."
+    )
     ends_at: int | None = Field(
-        description="When the prepayments with 99 % of the unearned money have ended."
+        description="When the prepaid rent runs out, in Unix seconds. Ignores prepayments that"
+        " make up the last 1 % of the unearned money. Null if none is running."
     )
 
 
 class PrepaymentsAnswer(PrepaidTotals):
     block: AnswerBlock
     cluster_id: int
-    prepayments: list[ListedPrepayment] = Field(description="Oldest first.")
+    prepayments: list[ListedPrepayment] = Field(
+        description="The cluster's prepayments, oldest first."
+    )
 
 
 def prepayments_answer(block: Block, cluster_id: int, prepaid: Prepaid) -> PrepaymentsAnswer:

@@ -28,7 +28,7 @@ async def get_sales(
     request: Request,
     cluster_id: ClusterIdPath,
     days: Annotated[
-        int, Query(ge=1, le=MAX_DAYS, description="Days (UTC), including today.")
+        int, Query(ge=1, le=MAX_DAYS, description="How many days (UTC) to list, including today.")
     ] = DEFAULT_DAYS,
 ) -> SalesAnswer:
     """Returns requests, tokens and dollars, through gateways and by invoice. Rent is left out."""

@@ -16,10 +16,13 @@ class SalesFields(Row):
     requests: int | None
     input_tokens: int | None
     output_tokens: int | None
-    income_usd6: BigInteger = Field(description="Charged to customers, before fees and royalties.")
+    income_usd6: BigInteger = Field(
+        description="The amount charged to customers, before fees and royalties, in 10⁻⁶ dollars."
+    )
     source: str = Field(
-        description="`gateway`: a gateway's word. `invoice`: the operator's word. `outside`: paid"
-        " directly, without a note. `unexplained`: collected, but reported by no gateway."
+        description="Where the figures come from. `gateway`: reported by a gateway. `invoice`:"
+        " reported by the operator. `outside`: paid directly, without a note. `unexplained`:"
+        " collected on chain, but not reported by any gateway."
     )
 
 
@@ -32,17 +35,27 @@ class SalesTotals(Model):
 
     block: AnswerBlock
     cluster_id: int
-    income_usd6: BigInteger = Field(description="The sum of the rows.")
-    earlier_usd6: BigInteger = Field(description="Collected for requests before the first day.")
-    uncollected_usd6: BigInteger = Field(description="Charged by gateways, but not on chain.")
+    income_usd6: BigInteger = Field(description="The total income of all rows, in 10⁻⁶ dollars.")
+    earlier_usd6: BigInteger = Field(
+        description="Money collected in this period for requests made before it, in 10⁻⁶ dollars."
+    )
+    uncollected_usd6: BigInteger = Field(
+        description="Money that gateways have charged but not yet collected on chain, in 10⁻⁶"
+        " dollars."
+    )
     fees_usd6: BigInteger
     royalties_usd6: BigInteger
-    received_usd6: BigInteger = Field(description="The cluster's part, according to the chain.")
+    received_usd6: BigInteger = Field(
+        description="The amount that the cluster received, according to the chain, in 10⁻⁶ dollars."
+    )
     income_per_million_tokens_usd6: BigInteger | None
     cost_per_million_tokens_usd6: BigInteger | None = Field(
-        description="The running cost of finished days, shared with rent in proportion to income."
+        description="The running cost per million tokens on completed days, in 10⁻⁶ dollars. Costs"
+        " are split between tokens and rent in proportion to their income. Null if unknown."
     )
-    warnings: list[str] = Field(description="Why gateways' reports are missing.")
+    warnings: list[str] = Field(
+        description="The reasons why any gateway's sales report is missing."
+    )
 
 
 class SalesAnswer(SalesTotals):

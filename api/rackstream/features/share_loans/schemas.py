@@ -22,26 +22,39 @@ class ListedShareLoanOffer(Row):
     this order, as the argument `offer` of `ShareLoans.borrow`."""
 
     offer_id: Hash
-    maker: Account = Field(description="The lender.")
-    taker: Account = Field(description="The only account that may borrow; zero for any holder.")
+    maker: Account = Field(description="The lender who made the offer.")
+    taker: Account = Field(
+        description="The only account that may borrow. The zero address means any holder."
+    )
     cluster_id: int
-    amount_usd6: BigInteger = Field(description="The total offered to all borrowers together.")
-    min_usd6: BigInteger = Field(description="The smallest loan.")
-    limit_usd6: BigInteger = Field(description="The most that is lent on a whole share.")
-    rate_bps: Bps = Field(description="Simple interest for 365 days.")
-    notice_days: int = Field(description="Time to repay after the lender calls the loan.")
+    amount_usd6: BigInteger = Field(
+        description="The total offered to all borrowers together, in 10⁻⁶ dollars."
+    )
+    min_usd6: BigInteger = Field(
+        description="The smallest loan that the offer allows, in 10⁻⁶ dollars."
+    )
+    limit_usd6: BigInteger = Field(
+        description="The most that can be borrowed per whole share, in 10⁻⁶ dollars."
+    )
+    rate_bps: Bps = Field(description="The rate of simple interest per 365 days, in basis points.")
+    notice_days: int = Field(
+        description="The number of days to repay after the lender calls the loan."
+    )
     expires_at: int
     salt: int
     left_usd6: BigInteger
     covered_usd6: BigInteger = Field(
-        description="The part of the remainder that the maker's balance and allowance cover."
+        description="The part of the remaining offer that the lender's balance and allowance can"
+        " fund, in 10⁻⁶ dollars."
     )
 
 
 class ShareLoanOffersAnswer(Model):
     block: AnswerBlock
     total: int = Field(description="Number of the cluster's open offers.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     offers: list[ListedShareLoanOffer]
 
 
@@ -51,35 +64,61 @@ class ListedShareLoan(Row):
     cluster_id: int
     borrower: Account
     holder: Account | None = Field(
-        description="The borrower, or its replacement after a recovery; null while that is frozen"
-        " or blocked."
+        description="The borrower's wallet, or its replacement if it was lost. Null while that"
+        " wallet is frozen or blocked."
     )
     lender: Account
     wallet: Account = Field(description="The loan wallet, which holds the collateral.")
-    phase: LoanPhase = Field(description="`retired`: the cluster is retired with debt left.")
+    phase: LoanPhase = Field(
+        description="The loan's phase. `retired` means that the cluster was retired before the"
+        " debt was repaid."
+    )
     offer_id: Hash
     rate_bps: Bps
     notice_days: int
-    limit_usd6: BigInteger = Field(description="The offer's lending limit for a whole share.")
+    limit_usd6: BigInteger = Field(
+        description="The offer's lending limit for a whole share, in 10⁻⁶ dollars."
+    )
     borrowed_at: int
     borrowed_usd6: BigInteger
-    debt_usd6: BigInteger = Field(description="Principal and interest at the block's time.")
+    debt_usd6: BigInteger = Field(description="Principal and interest owed now, in 10⁻⁶ dollars.")
     interest_paid_usd6: BigInteger
     principal_paid_usd6: BigInteger
     forgiven_usd6: BigInteger
-    collateral_units: BigInteger = Field(description="The shares in the loan wallet.")
-    frozen_units: BigInteger = Field(description="The shares in the loan wallet that are frozen.")
-    uncollected_usd6: BigInteger = Field(description="The amount that `collect` would pay out.")
-    notice_ends_at: int | None = Field(description="When the auction starts; null unless called.")
-    for_sale_units: BigInteger = Field(description="The collateral that can be bought now.")
-    price_usd6: BigInteger | None = Field(description="Per whole share; null if none is for sale.")
-    floor_usd6: BigInteger = Field(description="The lowest price at which a share can be sold now.")
+    collateral_units: BigInteger = Field(
+        description="The shares held as collateral in the loan wallet, in 10⁻⁶ shares."
+    )
+    frozen_units: BigInteger = Field(
+        description="The shares in the loan wallet that are frozen, in 10⁻⁶ shares."
+    )
+    uncollected_usd6: BigInteger = Field(
+        description="The collateral's money that a call of `collect` would pay out now, in 10⁻⁶"
+        " dollars."
+    )
+    notice_ends_at: int | None = Field(
+        description="When the time to repay ends and the collateral's auction starts, in Unix"
+        " seconds. Null unless the lender has called the loan."
+    )
+    for_sale_units: BigInteger = Field(
+        description="The collateral that can be bought now, in 10⁻⁶ shares."
+    )
+    price_usd6: BigInteger | None = Field(
+        description="The current price of a whole share of the collateral, in 10⁻⁶ dollars. Null"
+        " if none is for sale."
+    )
+    floor_usd6: BigInteger = Field(
+        description="The lowest price at which a share can be sold now, in 10⁻⁶ dollars."
+    )
 
 
 class ShareLoansAnswer(Model):
     block: AnswerBlock
-    total: int = Field(description="Number of the cluster's loans, with the repaid ones.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    total: int = Field(
+        description="The number of loans against the cluster's shares, including repaid ones."
+    )
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     share_loans: list[ListedShareLoan]
 
 
@@ -90,26 +129,35 @@ class AccountShareLoan(ListedShareLoan):
 class AccountShareLoansAnswer(Model):
     block: AnswerBlock
     deferred_usd6: BigInteger = Field(
-        description="Repayments that the stablecoin has refused to pay to this lender so far."
+        description="Repayments still owed to this lender because the stablecoin refused the"
+        " transfer, in 10⁻⁶ dollars."
     )
-    total: int = Field(description="Number of the account's loans, with the repaid ones.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    total: int = Field(description="The number of the account's loans, including repaid ones.")
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     share_loans: list[AccountShareLoan]
 
 
 class ShareLoanEvent(Model):
-    number: int = Field(description="Counts the borrower's events in the cluster from 1.")
+    number: int = Field(
+        description="The event's sequence number for this borrower and cluster, starting at 1."
+    )
     name: str = Field(description="The event's name in `IShareLoans`.")
     time: int
     transaction: Hash
-    text: str = Field(description="A description for people. Its wording can change.")
+    text: str = Field(description="A readable description of the event. Its wording can change.")
     arguments: dict[str, str] = Field(description="The event's arguments, as in `IShareLoans`.")
 
 
 class ShareLoanAnswer(ListedShareLoan):
     block: AnswerBlock
-    next: int | None = Field(description="`before` of the next page of events; null on the last.")
-    events: list[ShareLoanEvent] = Field(description="Newest first, with those of earlier loans.")
+    next: int | None = Field(
+        description="Pass this as `before` to get the next page. Null on the last page."
+    )
+    events: list[ShareLoanEvent] = Field(
+        description="The events of this loan and of the borrower's earlier loans, newest first."
+    )
 
 
 def listed_offer(found: FundedLoanOffer) -> ListedShareLoanOffer:

@@ -11,7 +11,7 @@ class ShareUnits(Model):
     """A holder of a cluster's shares."""
 
     account: Account
-    units: BigInteger = Field(description="In 10⁻⁶ share.")
+    units: BigInteger = Field(description="The holder's shares, in 10⁻⁶ shares.")
 
 
 class HoldersAnswer(Model):
@@ -20,5 +20,7 @@ class HoldersAnswer(Model):
     block: AnswerBlock
     cluster_id: int
     total: int = Field(description="Number of holders now.")
-    next: str | None = Field(description="`after` of the next page; null on the last one.")
-    holders: list[ShareUnits] = Field(description="Largest first.")
+    next: str | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
+    holders: list[ShareUnits] = Field(description="The holders on this page, the largest first.")

@@ -21,35 +21,47 @@ class ListedShareOffer(Model):
 
     offer_id: Hash
     maker: Account
-    taker: Account = Field(description="The only account that may take it; zero for anyone.")
+    taker: Account = Field(
+        description="The only account that may accept the offer. The zero address means anyone."
+    )
     cluster_id: int
-    is_sale: bool = Field(description="Whether the maker sells.")
+    is_sale: bool = Field(
+        description="True for an offer to sell shares, false for an offer to buy."
+    )
     offered_units: BigInteger
-    min_units: BigInteger = Field(description="The smallest trade.")
-    price_usd6: BigInteger = Field(description="Price of a whole share.")
+    min_units: BigInteger = Field(
+        description="The smallest trade that the offer allows, in 10⁻⁶ shares."
+    )
+    price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
     expires_at: int
     salt: int
     left_units: BigInteger
     covered_units: BigInteger = Field(
-        description="The remaining shares that the maker's balance and allowance cover."
+        description="The remaining shares that the maker's balance and allowance cover, in 10⁻⁶"
+        " shares."
     )
 
 
 class ShareOffersAnswer(Model):
     block: AnswerBlock
     total: int = Field(description="Number of the cluster's open offers.")
-    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `after` to get the next page. Null on the last page."
+    )
     offers: list[ListedShareOffer]
-    promises: list[OfferingTerm] = Field(description="Show these promises to a buyer.")
+    promises: list[OfferingTerm] = Field(
+        description="What the cluster promises its holders, in words. Show this before somebody"
+        " buys."
+    )
 
 
 class ListedTrade(Model):
-    number: int = Field(description="Counts the cluster's trades from 1.")
+    number: int = Field(description="The trade's sequence number in the cluster, starting at 1.")
     offer_id: Hash
     seller: Account
     buyer: Account
     units: BigInteger
-    price_usd6: BigInteger = Field(description="Price of a whole share.")
+    price_usd6: BigInteger = Field(description="Price of a whole share, in 10⁻⁶ dollars.")
     amount_usd6: BigInteger
     time: int
     transaction: Hash
@@ -57,7 +69,9 @@ class ListedTrade(Model):
 
 class TradesAnswer(Model):
     block: AnswerBlock
-    next: int | None = Field(description="`before` of the next page; null on the last one.")
+    next: int | None = Field(
+        description="Pass this as `before` to get the next page. Null on the last page."
+    )
     trades: list[ListedTrade]
 
 
@@ -67,27 +81,49 @@ class MeasuredYield(Model):
     since: int
     until: int
     is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
-    income_usd6: BigInteger = Field(description="Assigned to all holders in this period.")
-    value_usd6: BigInteger = Field(description="All shares at `priceUsd6`.")
-    yield_bps: BigInteger = Field(description="Yearly yield, rounded down.")
+    income_usd6: BigInteger = Field(
+        description="The income of all holders in this period, in 10⁻⁶ dollars."
+    )
+    value_usd6: BigInteger = Field(
+        description="The value of all shares at the price `priceUsd6`, in 10⁻⁶ dollars."
+    )
+    yield_bps: BigInteger = Field(description="The annual yield, in basis points, rounded down.")
     write_off_bps: BigInteger | None = Field(
-        description="Yearly write-off: a year ÷ the hardware's remaining life; null after it."
+        description="The hardware's annual loss of value, in basis points: one year divided by its"
+        " remaining life. Null once that life has ended."
     )
 
 
 class YieldAnswer(Model):
     block: AnswerBlock
     cluster_id: int
-    ask_usd6: BigInteger | None = Field(description="The price at which anyone can buy $1,000.")
-    bid_usd6: BigInteger | None = Field(description="The price at which anyone can sell $1,000.")
-    price_usd6: BigInteger | None = Field(description="The price of the yield: `askUsd6`.")
-    recent_yield_bps: BigInteger | None = Field(description="The yield that pages show.")
-    income_per_day_usd6: BigInteger | None = Field(description="All holders' 30-day average.")
+    ask_usd6: BigInteger | None = Field(
+        description="The price per share at which anyone can buy $1,000 of shares, in 10⁻⁶"
+        " dollars. Null without enough offers."
+    )
+    bid_usd6: BigInteger | None = Field(
+        description="The price per share at which anyone can sell $1,000 of shares, in 10⁻⁶"
+        " dollars. Null without enough bids."
+    )
+    price_usd6: BigInteger | None = Field(
+        description="The share price used to compute the yield, in 10⁻⁶ dollars. Always equals"
+        " `askUsd6`."
+    )
+    recent_yield_bps: BigInteger | None = Field(
+        description="The recent annual yield, as shown on the web pages, in basis points. Null if"
+        " the price or the income is unknown."
+    )
+    income_per_day_usd6: BigInteger | None = Field(
+        description="The average daily income of all holders over 30 days, in 10⁻⁶ dollars. Null"
+        " if unknown."
+    )
     last_paid_at: int | None = Field(
-        description="The latest invoice or prepayment, if the income is accrued from those."
+        description="When the latest invoice or prepayment was paid, in Unix seconds. Null unless"
+        " the income is estimated from such payments."
     )
     measured: MeasuredYield | None = Field(
-        description="Null without a price, in the first hour, or if the cluster is not operating."
+        description="The measured yield and the figures behind it. Null without a price, in the"
+        " first hour, or if the cluster is not operating."
     )
 
 

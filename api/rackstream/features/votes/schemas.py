@@ -19,11 +19,18 @@ class ProposedCall(Row):
 
     target: Account
     data: str = Field(description="Calldata, in hexadecimal.")
-    call_id: Hash | None = Field(description="The Vehicle's call that it answers.")
+    call_id: Hash | None = Field(
+        description="The id of the proposed change that this call agrees or objects to. Null for"
+        " other calls."
+    )
     title: str
     details: dict[str, str]
-    effect: str = Field(description="Its effect in dollars. Empty once the proposal is over.")
-    rule: str = Field(description="Who else must agree. Empty once the proposal is over.")
+    effect: str = Field(
+        description="The call's financial effect, in words. Empty once the proposal is over."
+    )
+    rule: str = Field(
+        description="Who must agree besides the holders, in words. Empty once the proposal is over."
+    )
 
 
 class ConflictedDelegation(Row):
@@ -32,51 +39,73 @@ class ConflictedDelegation(Row):
     delegator: Account
     reason: Literal["sponsor", "operator", "related"]
     delegate: Account
-    delegate_votes_units: BigInteger = Field(description="Total from all delegators.")
+    delegate_votes_units: BigInteger = Field(
+        description="The delegate's total votes from all delegators, in 10⁻⁶ shares."
+    )
 
 
 class HolderProposal(Model):
     id: Hash = Field(description="The governor's `proposalId`, in hexadecimal.")
     proposer: Account
-    text: str = Field(description="The proposer's text, on one line. It can be false.")
+    text: str = Field(
+        description="The proposer's own description, on one line. Nobody checks that it is true."
+    )
     calls: list[ProposedCall]
     state: Literal["pending", "active", "canceled", "defeated", "succeeded", "expired", "executed"]
-    snapshot_at: int = Field(description="Only shares delegated by then vote.")
+    snapshot_at: int = Field(
+        description="When voting power is recorded, in Unix seconds. Only shares delegated by then"
+        " can vote."
+    )
     ends_at: int
     for_units: BigInteger
     against_units: BigInteger
     abstain_units: BigInteger
-    quorum_units: BigInteger = Field(description="The votes for and abstentions needed.")
+    quorum_units: BigInteger = Field(
+        description="The quorum, in 10⁻⁶ shares. Votes in favour and abstentions count towards it."
+    )
     related_delegations: list[ConflictedDelegation]
 
 
 class VotesAnswer(Model):
     block: AnswerBlock
     cluster_id: int
-    governor: Account | None = Field(description="Null if the holders have no vote.")
+    governor: Account | None = Field(
+        description="The address of the contract through which holders vote. Null if they have no"
+        " vote."
+    )
     proposals: list[HolderProposal] = Field(
-        description="All open ones and at least the 20 newest, the newest first."
+        description="All open proposals and at least the 20 newest, the newest first."
     )
 
 
 class DueVote(Model):
     cluster_id: int
     action: Literal["delegate", "vote"]
-    votes_units: BigInteger = Field(description="0 before the snapshot.")
+    votes_units: BigInteger = Field(
+        description="The account's voting power on this proposal, in 10⁻⁶ shares. 0 before the"
+        " proposal's snapshot."
+    )
     proposal: HolderProposal
 
 
 class NeededObjection(Model):
     cluster_id: int
     call_id: Hash
-    lapses_at: int | None = Field(description="Null for a sale without the holders' objection.")
+    lapses_at: int | None = Field(
+        description="When the holders' objection expires, in Unix seconds. Null for a sale that"
+        " they have not objected to."
+    )
     text: str
 
 
 class DueVotesAnswer(Model):
     block: AnswerBlock
-    votes: list[DueVote] = Field(description="The most urgent first.")
-    objections: list[NeededObjection] = Field(description="Needed now, or expiring within 30 days.")
+    votes: list[DueVote] = Field(
+        description="The proposals that need the account's action, the most urgent first."
+    )
+    objections: list[NeededObjection] = Field(
+        description="The objections that holders need to make now, or that expire within 30 days."
+    )
 
 
 def votes_answer(block: Block, cluster_id: int, votes: Votes | None) -> VotesAnswer:

@@ -123,7 +123,8 @@ class VoucherTooLow(PaymentRefused):
     def __init__(self, reason: str, promised_usd6: int, cumulative_usd6: int) -> None:
         super().__init__(
             reason,
-            f"the voucher is for {promised_usd6}; a new one for {cumulative_usd6} is needed",
+            f"the voucher is for {promised_usd6}; a new one for {cumulative_usd6} is needed (in"
+            f" 10⁻⁶ dollars)",
             value=promised_usd6,
             limit=cumulative_usd6,
         )
@@ -142,7 +143,8 @@ class LockNeeded(PaymentRefused):
     ) -> None:
         super().__init__(
             "lock_needed",
-            f"a lock that covers {cover_usd6} until Unix time {until} is needed",
+            f"the gateway needs a signed lock on your balance that covers {cover_usd6} (10⁻⁶"
+            f" dollars) until Unix time {until}",
             limit=cover_usd6,
         )
         self.max_usd6 = max_usd6

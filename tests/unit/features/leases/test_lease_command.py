@@ -41,7 +41,7 @@ def test_lessee__bad_input__is_refused_with_its_reason(terminal, rent, posted, k
         f"{rent} --gpus 2 --hours 100": "already hold lease 1",
         f"{rent} --again --gpus 5 --hours 2": "at most 4 GPUs",
         f"{rent} --again --gpus 1 --hours 1": "must last at least 2 hours",
-        f"{rent} --again --gpus 1 --hours 721": "has the 720 hours",
+        f"{rent} --again --gpus 1 --hours 721": "covers the 720 hours",
         f"{rent} --gpus 1 --hours 2 --ssh-key {key}.none": "readable file",
         f"{rent} --gpus 1 --hours 2 --terms {key}": "not the document",
         f"{rent} --gpus 1 --hours 2 --ssh-key {key} --from {NOAH}": "rent first",

@@ -22,7 +22,8 @@ _Owner = Annotated[
     str | None,
     Query(
         pattern="^0x[0-9a-fA-F]{40}$",
-        description=f"Only this account. Required above {MAX_PAGE} investors.",
+        description=f"List only this account. Required if the cluster has more than {MAX_PAGE}"
+        f" investors.",
     ),
 ]
 

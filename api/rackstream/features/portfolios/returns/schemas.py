@@ -16,23 +16,32 @@ class InvestorReturn(Row):
 
     owner: Account
     role: InvestorRole
-    invested_usd6: BigInteger | None = Field(description="Null if the cost is unknown.")
+    invested_usd6: BigInteger | None = Field(
+        description="The amount that the account invested, in 10⁻⁶ dollars. Null if the cost is"
+        " unknown."
+    )
     received_usd6: BigInteger = Field(
-        description="Income, repayments, sales, refunds and proceeds, whether claimed or not."
+        description="Income, repayments, sales, refunds and proceeds, whether claimed or not, in"
+        " 10⁻⁶ dollars."
     )
-    value_usd6: BigInteger = Field(description="The value of what is still held or due.")
-    value_basis: str = Field(description="How that value was found.")
+    value_usd6: BigInteger = Field(
+        description="The value of what is still held or due, in 10⁻⁶ dollars."
+    )
+    value_basis: str = Field(description="How `valueUsd6` was determined.")
     irr_bps: int | None = Field(
-        description="The annual return of the flows, plus the value at the block's time."
+        description="The annual internal rate of return, including the value still held, in basis"
+        " points. Null if it cannot be computed; `note` says why."
     )
-    note: str | None = Field(description="The reason why the return is null.")
+    note: str | None = Field(
+        description="Why the return (`irrBps`) could not be computed, if it is null."
+    )
     is_in_default: bool = Field(
         description="Whether the cluster is in default on a loan. The value and the return then"
         " depend on what its hardware sells for."
     )
     lost_usd6: BigInteger = Field(
-        description="The principal, or the cost of the shares, that a retired cluster did not"
-        " return. Income is not deducted."
+        description="The principal or share cost that a retired cluster did not pay back, in 10⁻⁶"
+        " dollars. Income received does not reduce it."
     )
 
 
@@ -41,9 +50,14 @@ class InvestorFlow(Row):
 
     owner: Account
     role: InvestorRole
-    time: int = Field(description="Unix seconds.")
-    amount_usd6: SignedInteger = Field(description="Negative if the owner paid.")
-    is_transfer: bool = Field(description="If true, no money moved.")
+    time: int = Field(description="The time of the cash flow, in Unix seconds.")
+    amount_usd6: SignedInteger = Field(
+        description="The amount of the cash flow, in 10⁻⁶ dollars. Negative if the owner paid it."
+    )
+    is_transfer: bool = Field(
+        description="Whether this is a transfer that counts at its day's value, although no money"
+        " moved."
+    )
 
 
 class ReturnsAnswer(Model):
@@ -52,7 +66,10 @@ class ReturnsAnswer(Model):
     block: AnswerBlock
     cluster_id: int
     rows: list[InvestorReturn]
-    flows: list[InvestorFlow] = Field(description="Oldest first. They exclude the rows' values.")
+    flows: list[InvestorFlow] = Field(
+        description="The investors' cash flows, oldest first. They exclude the value of what is"
+        " still held."
+    )
 
 
 def returns_answer(
