@@ -197,7 +197,7 @@ def test_borrow__as_circumstances_change__names_each_obstacle(place):
     assert "With 599 shares you can borrow $7,485.00" in reason("--dollars 7500 --shares 599")
     assert "borrower has 1,000 shares" in reason("--dollars 7500 --shares 1001")
     place.coin.approve(loans_of(place), 2_000 * USD, sender=place.mira)
-    assert "covers $2,000.00" in reason()
+    assert "can fund only $2,000.00" in reason()
     assert "$2,000.00 can be borrowed now" in place.run("share_loan --cluster 1")
     place.coin.blacklist(place.mira, sender=scenario.deployer)
     assert "blocked" in reason()
