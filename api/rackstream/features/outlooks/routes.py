@@ -33,8 +33,8 @@ from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
 
 _FIELDS: Final = ("price", "rent", "utilisation", "resale", "rent_change", *TOKEN_KEYS)
-_PRICE: Final = "Dollars per million tokens, in place of `rent`."
-_THROUGHPUT: Final = "Tokens per busy GPU-second."
+_PRICE: Final = "The price of this kind of token, in dollars per million. Replaces `rent`."
+_THROUGHPUT: Final = "The tokens of this kind that one busy GPU processes per second."
 _MAX_INVESTED_USD6: Final = 10**18
 
 routes: Final = Routes(
@@ -89,11 +89,19 @@ async def _read(request: Request, cluster_id: int) -> Prospects:
 async def get_outlook(
     request: Request,
     cluster_id: ClusterIdPath,
-    price: Annotated[str, Query(description="Dollars per share.")] = "",
-    rent: Annotated[str, Query(description="Dollars a busy GPU-hour.")] = "",
-    utilisation: Annotated[str, Query(description="Hours sold, in per cent.")] = "",
-    resale: Annotated[str, Query(description="Dollars per GPU, after the last month.")] = "",
-    change: Annotated[str, Query(alias="rentChange", description="Per cent a year.")] = "",
+    price: Annotated[str, Query(description="The share price to assume, in dollars.")] = "",
+    rent: Annotated[
+        str, Query(description="The rent to assume, in dollars per busy GPU-hour.")
+    ] = "",
+    utilisation: Annotated[
+        str, Query(description="The percentage of GPU-hours assumed to be sold.")
+    ] = "",
+    resale: Annotated[
+        str, Query(description="The resale price of one GPU after the last month, in dollars.")
+    ] = "",
+    change: Annotated[
+        str, Query(alias="rentChange", description="The change of the rent, in percent a year.")
+    ] = "",
     input_price: Annotated[str, Query(alias="inputPrice", description=_PRICE)] = "",
     input_throughput: Annotated[str, Query(alias="inputThroughput", description=_THROUGHPUT)] = "",
     output_price: Annotated[str, Query(alias="outputPrice", description=_PRICE)] = "",

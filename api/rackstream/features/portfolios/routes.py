@@ -203,7 +203,9 @@ async def get_purchase_plan(
     cap: Annotated[
         int,
         Query(
-            ge=1, le=100, description="The largest part that any one operator may get, in percent."
+            ge=1,
+            le=100,
+            description="The most to invest with one operator, in percent of the budget.",
         ),
     ] = 40,
     premium: Annotated[
