@@ -6,6 +6,7 @@ be misread, as 0.5 could for a percentage.
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -50,8 +51,7 @@ class Unit:
         assert match is not None
         number = match[1].strip()
         spelling = "".join(match[2].lower().split())
-        singular = spelling.removesuffix("s") or spelling
-        size = self.sizes.get(spelling, self.sizes.get(singular))
+        size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
         if size is None or not number or ("$" in number and not self.is_money):
             raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
         if self is DOLLARS and THOUSANDS.fullmatch(number):
@@ -62,6 +62,13 @@ class Unit:
             is_whole = self.sizes.get("") == size == 1
             expected = "a whole number" if is_whole else f"a multiple of {self.show(1)}"
             raise Malformed(key, value, expected)
+        if spelling == "s":
+            logging.getLogger("rackstream").warning(
+                'warning: %s is %r, which is read as %s. The "s" does not mean seconds: remove it',
+                key,
+                value,
+                self.show(exact.numerator),
+            )
         return exact.numerator
 
 

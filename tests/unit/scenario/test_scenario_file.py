@@ -11,6 +11,7 @@ from rackstream.dev.scenario.plan import USD, LoanPlan, RentFrom
 from rackstream.dev.scenario.run_scenario import plan_of
 from rackstream.dev.scenario.scenario_file import parse_plan, read_plan
 from rackstream.errors import InvalidInput
+from rackstream.kit.units import MONTHS
 from tests.architecture.tree import ROOT
 
 EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
@@ -39,7 +40,6 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(tmp_path, encodin
     [
         (("months = 36", "months = 1200"), "months is 1,200, must be 1 to 120"),
         (("months = 36", "months = 3.5"), "months is '3.5', expected a whole number"),
-        (("months = 36", 'months = "12 s"'), "months is '12 s', expected a value such as"),
         (("months = 36", "months = true"), "months is True, expected a value such as"),
         (("months = 36", "month = 36"), "'month' in the scenario: did you mean 'months'?"),
         (("count = 64\n", "count = 2000000\n"), "gpus.count is 2,000,000, must be 1 to 1,000,000"),
@@ -114,3 +114,8 @@ def test_read_plan__not_toml__is_refused(tmp_path):
     path.write_text("x" * 100_001)
     with pytest.raises(InvalidInput, match="at most 100,000 bytes"):
         read_plan(path)
+
+
+def test_months__with_a_lone_s__are_read_with_a_warning(caplog):
+    assert MONTHS.parse("12 s", "months") == 12
+    assert "read as 12 months" in caplog.text
